@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_checkers::Judge;
 use duress_history::{Host, Time, jsonl};
-use duress_hunt::{Case, Selected, Simulator, Step, What};
+use duress_hunt::{Case, Done, Selected, Simulator, Step, What};
 use duress_kit::{Kit, Simulated};
 use duress_machine::NodeId;
 use duress_scenario::Scenario;
@@ -95,6 +95,13 @@ fn step(nodes: &[Host], at: Time, what: Happening<'_>) -> Step {
 impl Simulator for Simulations {
     fn simulate(&mut self, case: &Case) -> SimRun {
         self.carry_out(case, &mut operations(case), None)
+    }
+
+    fn operations(&mut self, case: &Case) -> Vec<Done> {
+        let mut done = Vec::new();
+        let run = self.carry_out(case, &mut operations(case).noting(&mut done), None);
+        self.recycle(run);
+        done
     }
 
     fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_history::{Completion, Outcome, Value};
+use duress_history::{Completion, Function, Op, Outcome, Value};
 use duress_scenario::{Faults, Scenario};
 use duress_seed::Seed;
 use duress_sim::{Chance, Clocks, Course, Disk, Latency, Network, Numbering, SimPlan, Timed};
@@ -111,8 +111,30 @@ pub struct Selection {
     pub limits: BTreeMap<usize, u64>,
     /// Not these, as (slot, number of the slot's operation from zero).
     pub skipped: BTreeSet<(usize, u64)>,
+    /// Of those that are skipped, these take their time all the same: what the slot does afterwards stays where it was.
+    pub gaps: BTreeMap<(usize, u64), Gap>,
     /// None on these keys.
     pub without: BTreeSet<SmolStr>,
+}
+
+/// What is left of an operation that is skipped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// Its slot does nothing until then, since the main phase began.
+    pub until: Duration,
+    /// Whether the generator goes on as if it had succeeded: who holds a lock keeps it without having used it.
+    pub ok: bool,
+}
+
+/// An operation that was carried out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Done {
+    /// Its slot, and its number there.
+    pub which: (usize, u64),
+    /// What it was.
+    pub f: Function,
+    /// What it would leave.
+    pub gap: Gap,
 }
 
 impl Selection {
@@ -132,12 +154,21 @@ pub struct Selected<'a, G> {
     selection: &'a Selection,
     /// For each slot, how many operations the inner generator has given.
     begun: Vec<u64>,
+    /// For each slot, the operation in whose gap it is.
+    idle: Vec<Option<(Op, Gap)>>,
+    /// What was carried out, if somebody wants to know.
+    done: Option<&'a mut Vec<Done>>,
 }
 
 impl<'a, G: Generator> Selected<'a, G> {
     /// The operations of `inner` for `slots` slots, but for those left out.
     pub fn new(inner: G, selection: &'a Selection, slots: usize) -> Selected<'a, G> {
-        Selected { inner, selection, begun: vec![0; slots] }
+        Selected { inner, selection, begun: vec![0; slots], idle: vec![None; slots], done: None }
+    }
+
+    /// Notes each operation there when it is over.
+    pub fn noting(self, done: &'a mut Vec<Done>) -> Selected<'a, G> {
+        Selected { done: Some(done), ..self }
     }
 }
 
@@ -145,6 +176,21 @@ impl<G: Generator> Generator for Selected<'_, G> {
     fn next(&mut self, who: Slot, now: Duration) -> Next {
         let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
         loop {
+            if let Some((op, gap)) = self.idle[who.index].take_if(|(_, gap)| gap.until <= now) {
+                let completion = Completion {
+                    process: who.process,
+                    outcome: if gap.ok { Outcome::Ok } else { Outcome::Fail },
+                    op,
+                    result: Value::Nil,
+                    error: (!gap.ok).then(|| "skipped".into()),
+                    node: None,
+                    term: None,
+                };
+                self.inner.completed(who, &completion, now);
+            }
+            if let Some((_, gap)) = &self.idle[who.index] {
+                return Next::Wait(gap.until);
+            }
             if *begun >= self.selection.limit(who.index) {
                 return Next::Done;
             }
@@ -158,21 +204,17 @@ impl<G: Generator> Generator for Selected<'_, G> {
             if !self.selection.skipped.contains(&(who.index, number)) && !op.key_text().is_some_and(of_a_key) {
                 return Next::Op(op);
             }
-            // To the generator it is an operation that certainly did not happen.
-            let completion = Completion {
-                process: who.process,
-                outcome: Outcome::Fail,
-                op,
-                result: Value::Nil,
-                error: Some("skipped".into()),
-                node: None,
-                term: None,
-            };
-            self.inner.completed(who, &completion, now);
+            // Without a gap it is an operation that failed at once.
+            let gap = self.selection.gaps.get(&(who.index, number)).copied();
+            self.idle[who.index] = Some((op, gap.unwrap_or(Gap { until: now, ok: false })));
         }
     }
 
     fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
+        if let (Some(done), Some(begun @ 1..)) = (&mut self.done, self.begun.get(who.index)) {
+            let gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
+            done.push(Done { which: (who.index, begun - 1), f: completion.op.f.clone(), gap });
+        }
         self.inner.completed(who, completion, now);
     }
 

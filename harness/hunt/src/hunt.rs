@@ -14,7 +14,7 @@ use smol_str::SmolStr;
 
 use crate::judge::judges_the_target;
 use crate::swarm;
-use crate::{Case, Extras, Judgement, Property, Step, Violation, judge};
+use crate::{Case, Done, Extras, Judgement, Property, Step, Violation, judge};
 
 /// Runs cases. Each thread has one of its own.
 pub trait Simulator: Send {
@@ -23,6 +23,9 @@ pub trait Simulator: Send {
 
     /// Carries out a run and shows what happens in it, as it happens.
     fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun;
+
+    /// Carries out a run and tells its operations, in the order in which they ended.
+    fn operations(&mut self, case: &Case) -> Vec<Done>;
 
     /// Takes a run's memory back.
     fn recycle(&mut self, run: SimRun);

@@ -21,7 +21,7 @@ pub mod story;
 mod swarm;
 pub mod trace;
 
-pub use case::{Case, Selected, Selection};
+pub use case::{Case, Done, Gap, Selected, Selection};
 pub use hunt::{
     BUDGET, Found, Growth, Hunted, MakeSimulator, Options, Progress, Simulator, case, hunt, target_checkers,
 };

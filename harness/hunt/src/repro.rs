@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
 
-use crate::{Case, Property, Selection};
+use crate::{Case, Gap, Property, Selection};
 use counted::Counted;
 use numbers::NumbersRow;
 
@@ -122,6 +122,9 @@ enum TriggerRow {
 struct SelectionRow {
     limits: BTreeMap<usize, u64>,
     skipped: Vec<(usize, u64)>,
+    /// Those that take their time all the same: slot, number, until when, and whether as if they had succeeded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    gaps: Vec<(usize, u64, Span, bool)>,
     /// Keys that are left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     without: Vec<String>,
@@ -209,6 +212,7 @@ impl Repro {
             operations: SelectionRow {
                 limits: case.operations.limits.clone(),
                 skipped: case.operations.skipped.iter().copied().collect(),
+                gaps: case.operations.gaps.iter().map(|(&(slot, n), gap)| (slot, n, Span(gap.until), gap.ok)).collect(),
                 without: case.operations.without.iter().map(ToString::to_string).collect(),
             },
             network: write_network(&case.network),
@@ -256,7 +260,9 @@ impl Repro {
             }
             let text = std::str::from_utf8(bytes).map_err(|e| format!("this is not UTF-8 text: {e}"))?;
             if let Some((line, column)) = duress_scenario::nested_too_deep(text) {
-                return Err(format!("line {line} column {column} is nested too deep, so this is no repro file"));
+                return Err(format!(
+                    "line {line} column {column} is nested too deep or no YAML, so this is no repro file"
+                ));
             }
             serde_yaml::from_str::<Counted>(text).map_err(|e| clipped(&e.to_string()))?;
             let file: File = serde_yaml::from_str(text).map_err(|e| clipped(&e.to_string()))?;
@@ -301,6 +307,7 @@ impl File {
         }
         most("schedule", self.schedule.len(), MAX_FAULTS)?;
         most("operations.skipped", self.operations.skipped.len(), MAX_OPERATIONS)?;
+        most("operations.gaps", self.operations.gaps.len(), MAX_OPERATIONS)?;
         most("operations.without", self.operations.without.len(), MAX_OPERATIONS)?;
         most("operations.limits", self.operations.limits.len(), MAX_OPERATIONS)?;
         let hosts: BTreeSet<Host> = scenario.node_names().into_iter().chain(scenario.client_names()).collect();
@@ -324,6 +331,12 @@ impl File {
             operations: Selection {
                 limits: self.operations.limits,
                 skipped: self.operations.skipped.into_iter().collect(),
+                gaps: self
+                    .operations
+                    .gaps
+                    .into_iter()
+                    .map(|(slot, n, Span(until), ok)| ((slot, n), Gap { until, ok }))
+                    .collect(),
                 without: self.operations.without.into_iter().map(SmolStr::from).collect(),
             },
             network: read_network(&self.network)?,

@@ -6,7 +6,8 @@
 //! run still is what it was. Messages keep their numbers by when they are sent ([`Numbering::Kept`]),
 //! so that leaving out an early operation doesn't change how long later messages take. Where that
 //! isn't enough, because with fewer nodes or without chance another election is won by somebody else, a
-//! few other seeds are tried; and what stays long is looked for again in small runs ([`again`]).
+//! few other seeds are tried; and what stays long is looked for again in small runs ([`again`]), and
+//! shaken ([`shake`]).
 //!
 //! Candidates are tried on several threads, a few at a time, and the first that will do in the
 //! order in which they were thought of is taken: given enough time, the result is the same
@@ -16,8 +17,10 @@ mod again;
 mod chance;
 mod crew;
 mod minimise;
+mod operations;
 mod parts;
 mod passes;
+mod shake;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -73,6 +76,12 @@ pub struct Size {
 }
 
 impl Size {
+    /// What reading a finding costs.
+    fn weight(&self) -> (bool, u64) {
+        let parts = 4 * self.faults + self.operations + usize::from(self.nodes);
+        (!self.is_short(), parts as u64 + self.chance.min(100) / 20)
+    }
+
     /// The size of a case, of which this is the run.
     pub fn of(case: &Case, run: &SimRun) -> Size {
         let main = run.events.iter().skip_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
@@ -113,6 +122,8 @@ fn steady(network: &Network) -> bool {
 
 /// How many other seeds are tried for a case that is smaller in a way that changes everything.
 const SEEDS: u64 = 60;
+/// So often a finding that stays long is shaken and looked for again.
+const TURNS: usize = 100;
 /// So many candidates at most are tried together.
 const BATCH: usize = 64;
 
@@ -138,13 +149,21 @@ pub fn shrink(
         hunted: hunted.target.clone(),
         failed: BTreeSet::new(),
         possible: (case.bare_scenario(), true),
+        rounds: 0,
+        steps: 0,
     };
-    // Single operations are left out last: where many are needed, that takes long, and often they aren't
-    // needed at all in a smaller run.
     shrinker.rough_pass();
-    shrinker.look_again(case, began + time / 4);
-    shrinker.all_passes();
-    shrinker.look_again(case, began + time);
+    shrinker.operations();
+    // What is long gets all the time there is, by turns.
+    for _ in 0..TURNS {
+        shrinker.shake(case);
+        shrinker.all_passes();
+        if shrinker.over() || shrinker.size().is_short() {
+            break;
+        }
+        shrinker.look_again(case, 2);
+    }
+    shrinker.look_again(case, again::IN_VAIN);
     let complete = !shrinker.over();
     let run = shrinker.crew.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);
@@ -164,6 +183,9 @@ struct Shrinker<'a> {
     failed: BTreeSet<u64>,
     /// A scenario, and whether a file can say it. Seeds don't matter for that.
     possible: (Scenario, bool),
+    /// How often it has looked again, and how many steps of shaking it has taken: none is like an earlier one.
+    rounds: u64,
+    steps: u64,
 }
 
 fn fingerprint(case: &Case) -> u64 {
@@ -175,6 +197,13 @@ fn fingerprint(case: &Case) -> u64 {
 impl Shrinker<'_> {
     fn over(&self) -> bool {
         Instant::now() >= self.deadline
+    }
+
+    fn size(&self) -> Size {
+        let run = self.crew.simulate(&self.best);
+        let size = Size::of(&self.best, &run);
+        self.crew.recycle(run);
+        size
     }
 
     /// Whether a candidate is worth trying: another case, which can be written down.

@@ -144,12 +144,24 @@ struct Toys {
     flaw: Flaw,
 }
 
-impl Simulator for Toys {
-    fn simulate(&mut self, case: &Case) -> SimRun {
+impl Toys {
+    fn run(&mut self, case: &Case, done: &mut Vec<duress_hunt::Done>) -> SimRun {
         let plan = case.plan(Duration::from_millis(500));
         let writes = Writes { left: 20, harness: self.flaw == Flaw::Harness };
-        let mut generator = duress_hunt::Selected::new(writes, &case.operations, plan.course.concurrency);
+        let mut generator = duress_hunt::Selected::new(writes, &case.operations, plan.course.concurrency).noting(done);
         self.world.run(&mut self.fleet, &plan, &mut generator)
+    }
+}
+
+impl Simulator for Toys {
+    fn simulate(&mut self, case: &Case) -> SimRun {
+        self.run(case, &mut Vec::new())
+    }
+
+    fn operations(&mut self, case: &Case) -> Vec<duress_hunt::Done> {
+        let mut done = Vec::new();
+        self.run(case, &mut done);
+        done
     }
 
     fn traced(&mut self, case: &Case, _: &mut dyn FnMut(Step)) -> SimRun {

@@ -18,27 +18,18 @@ pub(crate) const MAX_DEPTH: usize = 64;
 /// A document may not have more values.
 const MAX_VALUES: usize = 20_000;
 
-/// No text has so many brackets open at once, unless it wants to keep a parser busy.
+/// So few brackets keep no parser busy.
 const MAX_BRACKETS: usize = 1_000;
 
-/// The line and column, from 1, at which more `{` and `[` of a YAML text stand open than any of our files needs.
+/// The line and column, from 1, at which a YAML text with many `{` and `[` is nested too deep, or is no YAML any more, so
+/// that it can't be told.
 ///
-/// Parsers of YAML need time with the square of that depth before they say a word, so a text that
-/// isn't trusted is looked through first. Brackets in quoted texts and comments count too: this
-/// is a bound for parsers, not a reading of the text.
+/// The parser behind `serde_yaml` needs time with the square of that depth before it says a word, so a text that isn't
+/// trusted is read by ours first, which gives up at 256 levels. Counting wouldn't do: brackets may stand in quoted texts.
 pub fn nested_too_deep(text: &str) -> Option<(usize, usize)> {
-    let mut open = 0_usize;
-    let at = text.find(|char| {
-        match char {
-            '{' | '[' => open += 1,
-            '}' | ']' => open = open.saturating_sub(1),
-            _ => {}
-        }
-        open > MAX_BRACKETS
-    })?;
-    let before = &text[..at];
-    let line = before.rsplit('\n').next().unwrap_or(before);
-    Some((before.matches('\n').count() + 1, line.chars().count() + 1))
+    text.matches(['{', '[']).nth(MAX_BRACKETS)?;
+    let error = Parser::new_from_str(text).find_map(Result::err)?;
+    Some((error.marker().line(), error.marker().col() + 1))
 }
 
 /// A value and where it stands.
@@ -113,11 +104,6 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
         let whole = option.map_or(Place::Whole, |option| Place::Option(option.clone()));
         return Err(Problem::new(&whole, format!("the scenario has {size} bytes; at most {MAX_BYTES} are allowed")));
     }
-    if let Some((line, column)) = nested_too_deep(text) {
-        let place = option.map_or(Place::Text { line, column, width: 1 }, |option| Place::Option(option.clone()));
-        let (message, suggestion) = too_deep();
-        return Err(Problem::new(&place, message).suggest(suggestion));
-    }
     let mut parser = Parser::new_from_str(text);
     let mut open: Vec<Open> = Vec::new();
     let mut root: Option<Located> = None;
@@ -179,15 +165,14 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
     Ok(root.unwrap_or(Located { place: whole, value: Value::Scalar { text: String::new(), plain: true } }))
 }
 
-fn too_deep() -> (String, &'static str) {
-    (format!("lists and maps are nested deeper than {MAX_DEPTH}"), "a scenario needs no more than six levels")
-}
-
 /// What the YAML parser complains of, for people, and what to look for.
 fn explain(info: &str) -> (String, &'static str) {
     let has = |part: &str| info.contains(part);
     if has("recursion limit") {
-        return too_deep();
+        return (
+            format!("lists and maps are nested deeper than {MAX_DEPTH}"),
+            "a scenario needs no more than six levels",
+        );
     }
     let (message, suggestion) = if has("simple key expect") {
         ("a key without its `:`", "is the file cut off here, or the `:` missing?")

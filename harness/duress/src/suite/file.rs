@@ -101,7 +101,7 @@ pub(super) fn read(file: &Path) -> Result<Suite, Failure> {
     let bytes = options::read(file)?;
     let wrong = |what: String| Failure::Usage(format!("{}: {what}", file.display()));
     if let Some((line, column)) = duress_scenario::nested_too_deep(&String::from_utf8_lossy(&bytes)) {
-        return Err(wrong(format!("line {line} column {column} is nested too deep, so this is no suite")));
+        return Err(wrong(format!("line {line} column {column} is nested too deep or no YAML, so this is no suite")));
     }
     let raw: RawSuite = serde_yaml::from_slice(&bytes).map_err(|e| wrong(e.to_string()))?;
     if raw.runs.is_empty() || raw.runs.len() > MOST {

@@ -6,7 +6,7 @@
 //! each with a seed of its own and the faults at slightly other times; what is found is made smaller in
 //! turn, and kept if it is smaller than what was there.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use duress_fault::{Timed, Trigger};
 use duress_seed::Seed;
@@ -18,7 +18,7 @@ use crate::{Case, Selection};
 /// So many runs are tried in a round.
 const TRIES: u64 = 1_500;
 /// So many rounds without a smaller finding end the search: each shape twice.
-const IN_VAIN: u64 = 2 * SHAPES;
+pub(super) const IN_VAIN: u64 = 2 * SHAPES;
 /// How many operations the runs of a round have, and whether messages may take any time: one shape each.
 const OPERATIONS: [u64; 4] = [16, 32, 8, 64];
 const SHAPES: u64 = 2 * OPERATIONS.len() as u64;
@@ -28,22 +28,19 @@ fn is_small(size: &Size) -> bool {
     size.faults <= 3 && size.operations <= 8 && size.chance == 0
 }
 
-/// What reading a finding costs.
-fn weight(size: &Size) -> u64 {
-    4 * size.faults as u64 + size.operations as u64 + u64::from(size.nodes) + size.chance.min(100) / 4
-}
-
 impl Shrinker<'_> {
-    /// Looks for smaller findings, round by round, until there is nothing to wish for, many rounds
-    /// brought nothing, or it is `until`. `original` is the case that was to be made smaller.
-    pub(super) fn look_again(&mut self, original: &Case, until: Instant) {
+    /// Looks for smaller findings, round by round, until there is nothing to wish for, or `patience`
+    /// rounds in a row brought nothing. `original` is the case that was to be made smaller.
+    pub(super) fn look_again(&mut self, original: &Case, patience: u64) {
         let mut size = self.size();
         let mut in_vain = 0;
-        for round in 0.. {
-            if is_small(&size) || in_vain == IN_VAIN || self.over() || Instant::now() >= until {
+        loop {
+            if is_small(&size) || in_vain == patience || self.over() {
                 return;
             }
             in_vain += 1;
+            let round = self.rounds;
+            self.rounds += 1;
             let before = self.best.clone();
             let shape = shape(&before, original, round);
             if self.take_first(&mut (0..TRIES).map(|number| variant(&shape, round * TRIES + number))).is_none() {
@@ -51,19 +48,12 @@ impl Shrinker<'_> {
             }
             self.all_passes();
             let found = self.size();
-            if weight(&found) < weight(&size) {
+            if found.weight() < size.weight() {
                 (size, in_vain) = (found, 0);
             } else {
                 self.best = before;
             }
         }
-    }
-
-    fn size(&self) -> Size {
-        let run = self.crew.simulate(&self.best);
-        let size = Size::of(&self.best, &run);
-        self.crew.recycle(run);
-        size
     }
 }
 

@@ -7,7 +7,7 @@ use duress_checkers::Judge;
 use duress_sim::SimRun;
 use rayon::prelude::*;
 
-use crate::{BUDGET, Case, MakeSimulator, Property, Simulator, Violation, judge, target_checkers};
+use crate::{BUDGET, Case, Done, MakeSimulator, Property, Simulator, Violation, judge, target_checkers};
 
 pub(super) struct Crew<'a> {
     /// `None` if one thread does it all.
@@ -43,6 +43,11 @@ impl Crew<'_> {
     pub(super) fn simulate(&self, case: &Case) -> SimRun {
         let mut simulator = self.simulator().lock().unwrap_or_else(PoisonError::into_inner);
         simulator.simulate(case)
+    }
+
+    /// The operations of a case's run, in the order in which they ended.
+    pub(super) fn operations(&self, case: &Case) -> Vec<Done> {
+        self.simulator().lock().unwrap_or_else(PoisonError::into_inner).operations(case)
     }
 
     pub(super) fn recycle(&self, run: SimRun) {

@@ -55,17 +55,20 @@ pub(super) fn joined(one: &Timed, other: &Timed) -> Option<Timed> {
     Some(Timed { fault, at, lasts: one.end().max(other.end()) - at, ..one.clone() })
 }
 
-/// The same faults, but those that wait for others begin at the times at which they did in a run.
-pub(super) fn untied(schedule: &[Timed], events: &[Event]) -> Vec<Timed> {
+/// Whether it is other faults that are waited for.
+pub(super) fn waits_for_faults(trigger: &Trigger) -> bool {
+    matches!(trigger, Trigger::Faults { .. })
+}
+
+/// The same faults, but those that wait for `such` a thing begin at the times at which they did in a run.
+pub(super) fn untied(schedule: &[Timed], events: &[Event], such: fn(&Trigger) -> bool) -> Vec<Timed> {
     let mut untied = schedule.to_vec();
     let mut began = None;
     for event in events {
         match &event.kind {
             EventKind::Phase { phase: Phase::Main } => began = Some(event.time),
             EventKind::Fault(hit) if hit.stage == Stage::Start && !hit.hosts.is_empty() => {
-                let waited = |timed: &&mut Timed| {
-                    timed.number == hit.fault && matches!(timed.when, Some(Trigger::Faults { .. }))
-                };
+                let waited = |timed: &&mut Timed| timed.number == hit.fault && timed.when.as_ref().is_some_and(such);
                 if let (Some(began), Some(timed)) = (began, untied.iter_mut().find(waited)) {
                     timed.when = None;
                     timed.at = Duration::from_nanos(event.time.0.saturating_sub(began.0));
@@ -162,6 +165,6 @@ mod tests {
             event(1900, fault(3, Stage::Start, &[])),
         ];
         let wanted = [timed(3, 0, after(1)), timed(4, 0, operations), timed(2, 10, None), timed(1, 160, None)];
-        assert_eq!(untied(&schedule, &events), wanted, "3 hit nobody, and 4 waits for no fault");
+        assert_eq!(untied(&schedule, &events, waits_for_faults), wanted, "3 hit nobody, and 4 waits for no fault");
     }
 }

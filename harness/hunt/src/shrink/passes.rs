@@ -46,15 +46,16 @@ impl Shrinker<'_> {
         self.stop_early();
         self.keys();
         self.slots();
+        self.sorts_of_operations();
     }
 
     /// Leaves out faults.
-    fn faults(&mut self) {
+    pub(super) fn faults(&mut self) {
         let (all, base) = (self.best.schedule.clone(), self.best.clone());
         self.minimise(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
         // Faults that only tell others when to begin can go as soon as those have times.
         let run = self.crew.simulate(&self.best);
-        let untied = parts::untied(&self.best.schedule, &run.events);
+        let untied = parts::untied(&self.best.schedule, &run.events, parts::waits_for_faults);
         self.crew.recycle(run);
         if self.attempt(|case| case.schedule = untied) {
             let (all, base) = (self.best.schedule.clone(), self.best.clone());
@@ -140,6 +141,7 @@ impl Shrinker<'_> {
             parts::set_concurrency(&mut case.scenario.workload, count);
             case.operations.limits.retain(|slot, _| *slot < usize::from(count));
             case.operations.skipped.retain(|(slot, _)| *slot < usize::from(count));
+            case.operations.gaps.retain(|(slot, _), _| *slot < usize::from(count));
         });
         let base = self.best.clone();
         self.take_first(&mut (1..base.scenario.clients).map(|clients| {
@@ -176,35 +178,6 @@ impl Shrinker<'_> {
                 break;
             }
         }
-    }
-
-    /// Leaves out single operations.
-    fn operations(&mut self) {
-        let slots = usize::from(self.best.scenario.workload.concurrency());
-        for slot in 0..slots {
-            let Some(limit) = self.best.operations.limits.get(&slot).copied() else { continue };
-            // Whole tails first: the limit of each slot for itself.
-            let (mut low, mut high) = (0, limit.min(100_000));
-            while low < high && !self.over() {
-                let middle = low + (high - low) / 2;
-                let helped = self.attempt(|case| {
-                    case.operations.limits.insert(slot, middle);
-                });
-                if helped { high = middle } else { low = middle + 1 }
-            }
-        }
-        let mut all = Vec::new();
-        for slot in 0..slots {
-            let limit = self.best.operations.limits.get(&slot).copied().unwrap_or(0).min(1_000);
-            all.extend((0..limit).map(|n| (slot, n)).filter(|op| !self.best.operations.skipped.contains(op)));
-        }
-        let base = self.best.clone();
-        self.minimise(&all, |kept| {
-            let kept: BTreeSet<(usize, u64)> = kept.iter().copied().collect();
-            let mut candidate = base.clone();
-            candidate.operations.skipped.extend(all.iter().filter(|op| !kept.contains(op)));
-            candidate
-        });
     }
 
     /// An ordinary network, sound disks, true clocks.
