@@ -22,8 +22,11 @@ const KINDS: &[(&str, &str, &str)] = &[
 fn main() {
     println!("cargo::rerun-if-changed=Cargo.toml");
     println!("cargo::rerun-if-changed=build.rs");
-    // Carried elsewhere, it finds its libraries beside itself. Here there are none.
-    println!("cargo::rustc-link-arg-bins=-Wl,-rpath,$ORIGIN");
+    // Carried elsewhere, it finds its libraries beside itself. Here there are none. A static build has no use for
+    // that, and doesn't start with it.
+    if !std::env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static")) {
+        println!("cargo::rustc-link-arg-bins=-Wl,-rpath,$ORIGIN");
+    }
     plugs();
     commit();
 }

@@ -1,9 +1,10 @@
-//! What developers and CI run: `cargo xtask check`, `cargo xtask docs`, `cargo xtask new`.
+//! What developers and CI run: `cargo xtask check`, `cargo xtask docs`, `cargo xtask new`, `cargo xtask dist`.
 //!
 //! It uses no other crate of ours, so that it builds when they don't.
 
 mod check;
 mod create;
+mod dist;
 mod docs;
 
 use std::path::{Path, PathBuf};
@@ -35,6 +36,12 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
+    /// Makes a static build, target/release/duress-PROCESSOR: to be given away, or for hosts with another processor
+    Dist {
+        /// For which processor
+        #[arg(default_value = std::env::consts::ARCH, value_parser = ["x86_64", "aarch64"])]
+        processor: String,
+    },
     /// Makes a new folder from the templates, and adds it to the list
     New {
         /// What it is to be
@@ -51,6 +58,7 @@ fn main() -> ExitCode {
         Task::Check { only } if only.is_empty() => check::run(&root, check::Step::value_variants()),
         Task::Check { only } => check::run(&root, &only),
         Task::Docs { check } => docs::run(&root, check),
+        Task::Dist { processor } => dist::run(&root, &processor),
         Task::New { kind, name } => create::create(&root, kind, &name).map(|created| print!("{created}")),
     };
     match done {

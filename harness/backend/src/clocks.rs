@@ -10,6 +10,11 @@ use crate::{Error, ProcessId};
 /// Skews the clocks of processes, and shows what they are told. A back end whose hosts have clocks
 /// of their own (machines) skews the host's, whichever of its processes is named.
 pub trait Clocks: Send + Sync {
+    /// Whose clocks are skewed on a host.
+    fn whose(&self, _host: &str) -> Whose {
+        Whose::Process
+    }
+
     /// Changes what a process is told, all at one moment where the changes are the same.
     ///
     /// # Errors
@@ -27,6 +32,16 @@ pub trait Clocks: Send + Sync {
     /// # Errors
     /// As [`skew`](Clocks::skew).
     fn watch(&self, host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error>;
+}
+
+/// Whose clocks are skewed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Whose {
+    /// One process's: anything can be done to them, and it is counted how often it reads them.
+    #[default]
+    Process,
+    /// Those of a machine's kernel, which nothing on it gets past, and by which its timers go.
+    Machine,
 }
 
 /// What must have been seen of a clock for a watch to end before its time.

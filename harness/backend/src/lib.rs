@@ -43,7 +43,7 @@ pub use error::{Error, ErrorKind};
 pub use family::{Family, Lacking};
 pub use process::{Exit, Knocked, Process, ProcessId, ProcessSpec, ProcessState, Resource, Slowness, Watched};
 
-use clocks::Clocks;
+use clocks::{Change, Clock, Clocks, Whose};
 use disks::Disks;
 use links::Links;
 
@@ -67,6 +67,11 @@ pub trait Backend: Sync {
     /// Whoever needs it is refused before anything begins.
     fn lacks(&self, family: Family, places: &Places) -> Option<Lacking>;
 
+    /// The same of one thing that is to be done to clocks, where those can do only some.
+    fn lacks_for_clocks(&self, _changes: &[(Clock, Change)], _places: &Places) -> Option<Lacking> {
+        None
+    }
+
     /// Whether these hosts can be had where the scenario wants them: that what it takes is there. Asked before anything
     /// begins.
     ///
@@ -74,6 +79,7 @@ pub trait Backend: Sync {
     /// What is missing, and what to do about it.
     fn check(&self, _hosts: &[HostSpec], places: &Places) -> Result<(), Error> {
         places.without_images()?;
+        places.without_machines()?;
         places.without_size()
     }
 
@@ -161,6 +167,10 @@ pub struct Places {
     pub ssh: Vec<String>,
     /// The network that those are on as far as the target can tell.
     pub network: Network,
+    /// Whether this program stays on those for the next run.
+    pub keep_agent: bool,
+    /// Whose clocks are skewed on the nodes' hosts.
+    pub clocks: Whose,
     /// How much each node's host has.
     pub size: Size,
     /// Nodes that can't do without images of their own.
@@ -208,8 +218,19 @@ impl Places {
         match self.size == Size::default() {
             true => Ok(()),
             false => {
-                Err(Error::failed("the size of hosts (`memory_mb`, `cpus`) can only be had with `--world docker`"))
+                Err(Error::failed("the size of hosts (`memory_mb`, `cpus`) takes `--world docker` or `--world vm`"))
             }
+        }
+    }
+
+    /// For back ends whose hosts share their kernels with others.
+    ///
+    /// # Errors
+    /// If the kernels' clocks are to be skewed.
+    pub fn without_machines(&self) -> Result<(), Error> {
+        match self.clocks {
+            Whose::Process => Ok(()),
+            Whose::Machine => Err(Error::failed("`hosts: {clocks: machine}` takes `--world vm`")),
         }
     }
 
@@ -303,6 +324,11 @@ pub trait Site: Send + Sync + fmt::Debug {
     /// How much has been captured so far, if frames are captured.
     fn captured(&self) -> Option<Captured> {
         None
+    }
+
+    /// What has happened to the hosts so far that nobody had asked for, in half a sentence each.
+    fn mishaps(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// CPU time that the site's own machinery has used so far: whatever carries frames and serves

@@ -141,6 +141,7 @@ fn facts(directory: &RunDir) -> Vec<terminal::Fact> {
         let left_out = if missed > 0 { format!(", and {missed} left out") } else { String::new() };
         facts.push(("frames captured".to_string(), format!("{frames}{left_out}")));
     }
+    facts.extend(ended.mishaps.iter().map(|what| ("not asked for".to_string(), what.clone())));
     if ended.interrupted {
         facts.push(("interrupted after".to_string(), seconds(ended.main)));
     }

@@ -1,6 +1,7 @@
 //! `duress run`, as the user starts it: makes the run directory, has the back end start the harness,
 //! waits for it, and judges what was recorded.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::Path;
@@ -40,7 +41,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     std::fs::write(directory.scenario(), scenario.to_yaml())
         .map_err(|e| Failure::infrastructure(&format!("can't write {}", directory.scenario().display()), e))?;
     if !asked.json {
-        announce(&scenario, directory.path(), args);
+        announce(backend, &scenario, directory.path(), args);
     }
     let how = How { quiet: asked.json, stop_on_violation: args.stop_on_violation, pcap: args.pcap, hand: None };
     let again = options::again(&scenario, args);
@@ -151,6 +152,10 @@ pub(crate) fn carry_out(
     let interrupted = stops.over() > u32::from(how.hand.is_some());
     if let Ok(judged) = &mut judged {
         judged.interrupted = interrupted;
+        if !status.success() && !interrupted && judged.results.verdict == Verdict::Unknown {
+            // That nobody was served is not the target's fault then.
+            judged.results.class = Some(Class::Infrastructure);
+        }
         show(judged);
     }
     // Whoever kills a run knows why it could not be carried out.
@@ -172,7 +177,10 @@ pub(crate) fn carry_out(
 }
 
 /// First words of a run: everything needed to ask for the same again.
-fn announce(scenario: &Scenario, directory: &Path, args: &RunArgs) {
+fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: &RunArgs) {
+    if backend.name() != backends::default() {
+        println!("{}", abilities(backend, scenario));
+    }
     println!("{}", options::describe(scenario));
     println!("kept in {}", directory.display());
     if args.pcap {
@@ -180,6 +188,23 @@ fn announce(scenario: &Scenario, directory: &Path, args: &RunArgs) {
     }
     println!("again:  {}", options::again(scenario, args));
     println!();
+}
+
+/// What a world can do of a scenario that has passed [`check`], and what it could not.
+fn abilities(backend: &dyn Backend, scenario: &Scenario) -> String {
+    let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
+    let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
+    let mut line = format!("world {}: can do all of this scenario", backend.name());
+    if !kinds.is_empty() {
+        line += &format!(" ({})", kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", "));
+    }
+    for family in Family::ALL {
+        let needed = kinds.iter().any(|kind| duress_run::families_of(*kind).contains(&family));
+        if !needed && backend.lacks(family, &scenario.hosts).is_some() {
+            line += &format!("; no faults of {family}");
+        }
+    }
+    line
 }
 
 /// Runs the harness where the back end has hosts, to its end.

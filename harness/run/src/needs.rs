@@ -6,6 +6,8 @@ use duress_backend::{Backend, Family, Lacking, Places};
 use duress_fault::{Effect, Fault, HostHarm, Kind, LinkHarm, Selector, Timed};
 use thiserror::Error;
 
+use crate::skews;
+
 /// A schedule needs what a back end lacks. Nothing is left out of it in silence, so nothing begins.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("this scenario's faults of {} ({}) need {}: {}", .lacking.family, .kinds.join(", "), .lacking.needs, .lacking.why)]
@@ -36,6 +38,13 @@ pub fn check(backend: &dyn Backend, places: &Places, schedule: &[Timed], heal_fi
         }
         if let Some(lacking) = backend.lacks(family, places) {
             return Err(Refusal { backend: backend.name(), kinds: kinds.into_iter().collect(), lacking });
+        }
+    }
+    for fault in schedule.iter().map(|timed| &timed.fault) {
+        if let Fault::Hosts { harm: HostHarm::Clock { clocks, change }, .. } = fault
+            && let Some(lacking) = backend.lacks_for_clocks(&skews::alone(*clocks, *change), places)
+        {
+            return Err(Refusal { backend: backend.name(), kinds: vec![fault.kind().name()], lacking });
         }
     }
     Ok(())

@@ -219,6 +219,7 @@ async fn go(
     }
     cluster.write_statuses()?;
     cluster.stop()?;
+    ended.mishaps = cluster.site.mishaps();
     ended.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
     cluster.site.down()?;
     Ok(ended)

@@ -72,6 +72,9 @@ pub struct Ended {
     /// there is no capture.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub captured: Option<(u64, u64)>,
+    /// What happened to hosts that nobody had asked for: connections that broke, real clocks that wandered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mishaps: Vec<String>,
 }
 
 /// Tells a run to stop early: it heals, stops the target and ends its history properly.

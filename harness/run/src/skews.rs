@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use duress_backend::clocks::{Change, Clock, State};
+use duress_backend::clocks::{Change, Clock, State, Whose};
 use duress_backend::{ProcessId, Site};
 use duress_fault::{ClockChange, Clocks};
 use duress_history::Host;
@@ -168,14 +168,28 @@ pub(crate) fn heal(site: &dyn Site, host: &str, process: ProcessId, skew: &Skew,
     carry_out(site, host, process, steps)
 }
 
+/// What is done to true clocks so that a change comes into force.
+pub(crate) fn alone(clocks: Clocks, change: ClockChange) -> Vec<(Clock, Change)> {
+    let all = [Skew { clocks, change, before: None, trouble: None, sabotaged: false }];
+    of_clocks(Hand::of(clocks).iter().map(|hand| (*hand, enter(change, *hand, &all))))
+}
+
+/// Whether it is the clocks of a host's kernel that are skewed.
+pub(crate) fn of_machine(site: &dyn Site, host: &str) -> bool {
+    site.clocks().is_ok_and(|clocks| clocks.whose(host) == Whose::Machine)
+}
+
+fn of_clocks(steps: impl Iterator<Item = (Hand, Change)>) -> Vec<(Clock, Change)> {
+    steps.flat_map(|(hand, change)| hand.clocks().iter().map(move |clock| (*clock, change))).collect()
+}
+
 fn carry_out(
     site: &dyn Site,
     host: &str,
     process: ProcessId,
     steps: impl Iterator<Item = (Hand, Change)>,
 ) -> Result<(), String> {
-    let clocks = |(hand, change): (Hand, Change)| hand.clocks().iter().map(move |clock| (*clock, change));
-    let changes: Vec<_> = steps.flat_map(clocks).collect();
+    let changes = of_clocks(steps);
     if changes.is_empty() {
         return Ok(());
     }

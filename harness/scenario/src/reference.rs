@@ -30,9 +30,9 @@ const SCENARIO: &[Key] = &[
     ("time", "1s to 24h", "30s", "How long the main phase lasts, in which clients work and faults come."),
     (
         "hosts",
-        "a map with `image` (a container image), `disk` (a file with a disk for virtual machines), `ssh` (a list of destinations), `network` (`overlay` or `host`: the real one of the hosts behind SSH), `memory_mb` or `cpus` (how much each node's container has)",
+        "a map with `image` (a container image), `disk` (a file with a disk for virtual machines), `ssh` (a list of destinations), `network` (`overlay` or `host`: the real one of the hosts behind SSH), `keep_agent` (whether this program stays on them for the next run), `clocks` (`process` or `machine`: those of a virtual machine's kernel), `memory_mb` or `cpus` (how much each node's container or machine has)",
         "",
-        "Where nodes run, for `--world docker` and `--world ssh`: see [worlds](worlds.md).",
+        "Where nodes run, for `--world docker`, `vm` and `ssh`: see [worlds](worlds.md).",
     ),
     (
         "faults",

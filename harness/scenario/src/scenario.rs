@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use duress_backend::clocks::Whose;
 use duress_backend::{Network, Places, Size};
 use duress_fault::{Fault, Schedule};
 use duress_plug::{Opt, Opts, Plugs};
@@ -311,11 +312,14 @@ impl Scenario {
             let ssh = Some(&self.hosts.ssh).filter(|all| !all.is_empty()).cloned();
             let disk = self.hosts.disk.as_ref().map(|path| path.to_string_lossy().into_owned());
             let network = NETWORKS.iter().find(|(_, network)| *network == self.hosts.network).map(|(name, _)| *name);
+            let clocks = CLOCKS.iter().find(|(_, whose)| *whose == self.hosts.clocks).map(|(name, _)| *name);
             map([
                 ("image", optional(self.hosts.image.clone())),
                 ("disk", optional(disk)),
                 ("ssh", optional(ssh)),
                 ("network", optional(network)),
+                ("keep_agent", self.hosts.keep_agent.into()),
+                ("clocks", optional(clocks)),
                 ("memory_mb", optional(self.hosts.size.memory_mb)),
                 ("cpus", optional(self.hosts.size.cpu_millis.map(|millis| millis as f64 / 1e3))),
             ])
@@ -388,6 +392,9 @@ impl Limits {
 /// What `hosts.network` can be.
 const NETWORKS: &[(&str, Network)] = &[("overlay", Network::Overlay), ("host", Network::Host)];
 
+/// What `hosts.clocks` can be.
+const CLOCKS: &[(&str, Whose)] = &[("process", Whose::Process), ("machine", Whose::Machine)];
+
 /// Each is told to a program of the user's, which must not take it for an option.
 fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
     let place = |field: &Field<'_>, what: &str| {
@@ -395,11 +402,14 @@ fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
         let odd = text.starts_with('-') || text.is_empty() || text.chars().any(|c| c.is_whitespace() || c.is_control());
         if odd { Err(field.mismatch(what)) } else { Ok(text.to_owned()) }
     };
-    let mut fields = field.fields("a map with `image`, `disk`, `ssh`, `network`, `memory_mb` or `cpus`")?;
+    let mut fields =
+        field.fields("a map with `image`, `disk`, `ssh`, `network`, `keep_agent`, `clocks`, `memory_mb` or `cpus`")?;
     let image = fields.get("image").and_then(Field::some);
     let disk = fields.get("disk").and_then(Field::some);
     let ssh = fields.get("ssh").and_then(Field::some);
     let network = fields.get("network").and_then(Field::some);
+    let keep_agent = fields.get("keep_agent").and_then(Field::some);
+    let clocks = fields.get("clocks").and_then(Field::some);
     let memory = fields.get("memory_mb").and_then(Field::some);
     let cpus = fields.get("cpus").and_then(Field::some);
     fields.finish("hosts")?;
@@ -413,7 +423,18 @@ fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
         each.iter().map(|field| place(field, "a destination such as user@host")).collect()
     })?;
     let network = network.map(|field| field.choice(NETWORKS)).transpose()?.unwrap_or_default();
-    Ok(Places { image, disk, ssh, network, size: Size { memory_mb, cpu_millis }, images: Vec::new() })
+    let keep_agent = keep_agent.map(|field| field.flag()).transpose()?.unwrap_or_default();
+    let clocks = clocks.map(|field| field.choice(CLOCKS)).transpose()?.unwrap_or_default();
+    Ok(Places {
+        image,
+        disk,
+        ssh,
+        network,
+        keep_agent,
+        clocks,
+        size: Size { memory_mb, cpu_millis },
+        images: Vec::new(),
+    })
 }
 
 fn read_heal(field: &Field<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<Heal, Problem> {

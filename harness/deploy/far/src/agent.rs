@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_backend::clocks::Clocks;
 use duress_backend::disks::Disk;
 use duress_backend::{Error, Network, Process as _, ProcessSpec, ProcessState};
 use duress_local::{CLOCKS, DISKS, Outpost, sandbox};
@@ -27,6 +28,7 @@ use serde::Serialize;
 
 use crate::ask::{Ask, OfDisk, OfProcess};
 use crate::groups;
+use crate::kernel_clocks::KernelClocks;
 use crate::stream::{ALIVE, HELLO, Kind, LEASE, Reader, Writer, go_on, lock};
 use crate::underlay::HostNetwork;
 
@@ -135,6 +137,8 @@ struct Agent {
     disks: Mutex<Vec<Arc<dyn Disk>>>,
     /// The network that its host is on, if that isn't ours.
     host_network: HostNetwork,
+    /// The clocks of its machine, if it is those that are skewed.
+    kernel_clocks: Option<KernelClocks>,
 }
 
 /// A process that the controller knows.
@@ -165,6 +169,7 @@ impl Agent {
             processes: Mutex::default(),
             disks: Mutex::default(),
             host_network: HostNetwork::default(),
+            kernel_clocks: KernelClocks::here(),
         });
         let pulse = agent.clone();
         thread::spawn(move || pulse.beat());
@@ -257,10 +262,12 @@ impl Agent {
                 said(&drop(forgotten))
             }
             Ask::Process { number, what } => self.of_process(number, what),
-            Ask::Skew { number, changes } => said(&CLOCKS.skew("", self.running(number)?.process.id(), &changes)?),
-            Ask::Read { number } => said(&CLOCKS.read("", self.running(number)?.process.id())?),
+            Ask::Skew { number, changes } => {
+                said(&self.clocks().skew("", self.running(number)?.process.id(), &changes)?)
+            }
+            Ask::Read { number } => said(&self.clocks().read("", self.running(number)?.process.id())?),
             Ask::Watch { number, within, enough } => {
-                said(&CLOCKS.watch("", self.running(number)?.process.id(), within, &enough)?)
+                said(&self.clocks().watch("", self.running(number)?.process.id(), within, &enough)?)
             }
             Ask::Mount { directory } => {
                 let disk = DISKS.mount("", &directory)?;
@@ -277,11 +284,20 @@ impl Agent {
         }
     }
 
+    fn clocks(&self) -> &dyn Clocks {
+        self.kernel_clocks.as_ref().map_or(CLOCKS, |clocks| clocks)
+    }
+
     fn host(&self) -> Result<&Outpost, Error> {
         self.host.get().ok_or_else(|| Error::failed("there is no host yet"))
     }
 
     fn spawn(self: &Arc<Self>, number: u64, spec: ProcessSpec) -> Result<(), Error> {
+        if let Some(clocks) = &self.kernel_clocks {
+            let all = lock(&self.processes);
+            let living = || all.values().map(|one| &one.process).filter(|one| one.state() != ProcessState::Gone);
+            clocks.outlive_nobody(|id| living().any(|process| process.id() == id))?;
+        }
         let path = spec.log.clone();
         // Earlier lives wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_backend::clocks::Whose;
 use duress_backend::{Network, Size};
 use duress_local::{Identity, Life, MARK};
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,10 @@ pub(crate) struct Wanted {
     pub(crate) network: Network,
     /// The folder of an agent that is running already, to which the connection has broken.
     pub(crate) again: Option<PathBuf>,
+    /// The run for which alone this program is brought there, by when it began. None: it may stay for the next.
+    pub(crate) run: Option<i64>,
+    /// Whose clocks are skewed there.
+    pub(crate) clocks: Whose,
     /// Whether what it has on its disk is to outlast a power loss.
     pub(crate) keeps: bool,
     /// How much it is to have.

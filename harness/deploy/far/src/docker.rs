@@ -121,7 +121,7 @@ fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
     let (hash, carried) = match &mut *made {
         Some(made) => made,
         none => {
-            let carried = Carried::new(FOLDER)?;
+            let carried = Carried::own()?.in_folder(FOLDER);
             none.insert((carried.hash(), carried))
         }
     };
@@ -151,7 +151,7 @@ fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<
     let context = context(&recipe, program)?;
     let mut command = Command::new(engine);
     command.args(["build", "--quiet", "--network", "none", "--tag", tag, "-"]);
-    fed(&mut command, &context).map_err(|why| format!("the image {tag} can't be made: {why}"))
+    fed(&mut command, &context).map(drop).map_err(|why| format!("the image {tag} can't be made: {why}"))
 }
 
 /// What the engine builds from: a recipe, and the archive that it unpacks.

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_backend::clocks::Whose;
 use duress_backend::{Error, ErrorKind, ProcessSpec, Size};
 use duress_local::{Neighbour, Wire, is_stand_in, receiver};
 use serde::de::DeserializeOwned;
@@ -21,6 +22,7 @@ use serde::de::DeserializeOwned;
 use crate::agent;
 use crate::ask::Ask;
 use crate::broker::{self, Wanted};
+use crate::mishaps::{Ahead, Mishaps};
 use crate::monitor::Machine;
 use crate::stream::{ALIVE, Kind, LEASE, Reader, Writer, go_on, lock};
 use crate::world;
@@ -57,8 +59,9 @@ pub(crate) struct Line {
     /// The run's directory, here and there.
     here: PathBuf,
     there: OnceLock<PathBuf>,
-    /// How far its host's wall clock was ahead of this one's at first, in nanoseconds.
-    ahead: OnceLock<i64>,
+    /// How far its host's wall clock was ahead of this one's at first.
+    ahead: OnceLock<Ahead>,
+    mishaps: Mutex<Mishaps>,
 }
 
 /// What is read from an agent. That nothing comes for a while means nothing while its machine stands still or is off.
@@ -141,6 +144,7 @@ impl Line {
             here: directory.to_owned(),
             there: OnceLock::new(),
             ahead: OnceLock::new(),
+            mishaps: Mutex::default(),
         });
         let (listening, carrying, beating) = (line.clone(), line.clone(), Arc::downgrade(&line));
         thread::spawn(move || listening.listen(reader));
@@ -157,14 +161,21 @@ impl Line {
         let ahead = line.ahead()?;
         // Nobody else sets it.
         let _ = line.ahead.set(ahead);
-        tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", ahead / 1_000_000);
+        tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", ahead.by / 1_000_000);
+        let watched = Arc::downgrade(&line);
+        thread::spawn(move || {
+            while watched.upgrade().is_some_and(|line| line.look_at_its_clock()) {
+                thread::sleep(ALIVE);
+            }
+        });
         Ok(line)
     }
 
     /// Sees that the host has no more than it was to have.
     fn has_its_size(&self) -> Result<(), Error> {
         let wanted = self.wanted.size;
-        if wanted == Size::default() {
+        // A machine has nothing but what it was made with.
+        if wanted == Size::default() || self.machine.is_some() {
             return Ok(());
         }
         let has: Size = self.ask(&Ask::Size)?;
@@ -186,12 +197,12 @@ impl Line {
 
     /// How far the host's wall clock was ahead of this one's at first, in nanoseconds.
     pub(crate) fn was_ahead(&self) -> i64 {
-        self.ahead.get().copied().unwrap_or_default()
+        self.ahead.get().map_or(0, |ahead| ahead.by)
     }
 
-    /// How far the host's wall clock is ahead of this one's, in nanoseconds: as the quickest of a few answers has it, so
+    /// How far the host's wall clock is ahead of this one's: as the quickest of a few answers has it, so
     /// within half the time which that took (as in Cristian, Probabilistic clock synchronization, 1989).
-    fn ahead(&self) -> Result<i64, Error> {
+    fn ahead(&self) -> Result<Ahead, Error> {
         const TRIES: usize = 5;
         let mut best = (i64::MAX, 0);
         for _ in 0..TRIES {
@@ -200,23 +211,24 @@ impl Line {
             let took = agent::now() - asked;
             best = best.min((took, there - asked - took / 2));
         }
-        Ok(best.1)
+        Ok(Ahead { by: best.1, within: best.0 / 2 })
     }
 
-    /// Says so if the host's real clock didn't keep pace with this one's. Skewed processes are told other times, and have
-    /// nothing to do with it.
-    pub(crate) fn look_at_its_clock(&self) {
-        const NOTICED: i64 = 20_000_000;
-        // Machines have been woken and booted, and that has left its mark on their clocks.
-        if self.machine.as_ref().is_some_and(|machine| machine.has_stopped()) {
-            return;
-        }
-        if let (Some(first), Ok(last)) = (self.ahead.get(), self.ahead())
-            && (last - first).abs() > NOTICED
-        {
-            let by = (last - first) / 1_000_000;
-            tracing::warn!("the real clock of {} has gained {by} ms on this machine's during the run", self.host);
-        }
+    /// Notes whether the host's real clock keeps pace with this one's, and says whether that can be told. Skewed processes
+    /// are told other times, and have nothing to do with it. Virtual machines go by the clock of this one.
+    fn look_at_its_clock(&self) -> bool {
+        let (None, Some(first)) = (&self.machine, self.ahead.get()) else { return false };
+        self.ahead().map(|now| lock(&self.mishaps).compare(*first, now)).is_ok()
+    }
+
+    /// What has happened to the host that nobody had asked for.
+    pub(crate) fn mishaps(&self) -> Vec<String> {
+        lock(&self.mishaps).told(&self.host)
+    }
+
+    /// Whose clocks are skewed there.
+    pub(crate) fn clocks(&self) -> Whose {
+        self.wanted.clocks
     }
 
     pub(crate) fn host(&self) -> &str {
@@ -260,6 +272,7 @@ impl Line {
             });
             match found {
                 Ok(()) => {
+                    lock(&self.mishaps).gone += began.elapsed();
                     let gone = began.elapsed().as_millis();
                     tracing::warn!("the connection to {} was gone for {gone} ms, and its network with it", self.host);
                     return Ok(());

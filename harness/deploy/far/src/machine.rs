@@ -13,6 +13,7 @@ use nix::sys::reboot::{RebootMode, reboot};
 use nix::unistd::{chdir, chroot, getpid};
 
 use crate::agent;
+use crate::kernel_clocks::KernelClocks;
 use crate::program::PROGRAM;
 use crate::vm::{FOLDER, KEPT, MODULES, PORT};
 
@@ -68,6 +69,10 @@ fn serve() -> io::Result<()> {
     }
     if let Some(disk) = kept {
         mount(Some(&disk), RUNS, Some("ext4"), MsFlags::empty(), None::<&str>)?;
+    }
+    if KernelClocks::here().is_some() {
+        // Nobody sets them from a user namespace, and root's sandbox does without one where there is none to be had.
+        fs::write("/proc/sys/user/max_user_namespaces", "0")?;
     }
     let mut agent = Command::new(format!("{FOLDER}/{PROGRAM}"));
     // The libraries that were needed to come this far are no others' business.

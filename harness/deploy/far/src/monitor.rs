@@ -99,11 +99,6 @@ impl Machine {
         state.still || state.power == Power::Off || state.woken.is_some_and(|woken| woken.elapsed() < LEASE)
     }
 
-    /// Whether it has ever stood still or been off.
-    pub(crate) fn has_stopped(&self) -> bool {
-        lock(&self.state).woken.is_some()
-    }
-
     /// Whether it can be asked without being woken or waited for.
     pub(crate) fn is_at_hand(&self) -> bool {
         let state = lock(&self.state);

@@ -2,12 +2,15 @@
 //!
 //! A program that is linked dynamically names its loader by a path, and finds its libraries beside itself (the binary's
 //! run path says so). So it runs wherever the kernel does, in any image, once loader and libraries are carried along and
-//! the path of the loader is that of the copy.
+//! the path of the loader is that of the copy. For another kind of processor it takes a static build, which `cargo xtask
+//! dist` makes.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::Path;
 use std::process::Command;
+
+use crate::world::on_the_path;
 
 /// The program's name where it was carried.
 pub(crate) const PROGRAM: &str = "duress";
@@ -17,30 +20,24 @@ const LOADER: &str = "ld.so";
 pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 
 /// The files of a program that is to run from one folder.
+#[derive(Clone)]
 pub(crate) struct Carried {
     /// Names and contents.
     pub(crate) files: Vec<(String, Vec<u8>)>,
 }
 
 impl Carried {
-    /// This program, for a folder with this path, which the program names as the place of its loader.
+    /// This program.
     ///
     /// # Errors
-    /// If it can't be read, or the path is too long.
-    pub(crate) fn new(folder: &str) -> Result<Carried, String> {
+    /// If it can't be read.
+    pub(crate) fn own() -> Result<Carried, String> {
         let failed = |e: std::io::Error| format!("can't read this program: {e}");
-        let mut program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
-        let Some((at, room)) = interpreter(&program) else {
+        let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
+        let Some((_, loader)) = interpreter(&program) else {
             // It needs nobody.
             return Ok(Carried { files: vec![(PROGRAM.into(), program)] });
         };
-        let path = format!("{folder}/{LOADER}");
-        if path.len() >= room {
-            return Err(format!("the path {path} is too long for a program's loader ({} bytes fit)", room - 1));
-        }
-        let loader = String::from_utf8_lossy(&program[at..at + room]).trim_end_matches('\0').to_owned();
-        program[at..at + room].fill(0);
-        program[at..at + path.len()].copy_from_slice(path.as_bytes());
         let mut files = vec![(PROGRAM.into(), program), (LOADER.into(), fs::read(&loader).map_err(failed)?)];
         // The loader's own way of telling what a program needs.
         let told = Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(failed)?;
@@ -52,6 +49,42 @@ impl Carried {
         Ok(Carried { files })
     }
 
+    /// This program for a kind of processor, as `uname -m` calls it: itself, or `duress-KIND` beside it or on the PATH.
+    ///
+    /// # Errors
+    /// If there is none, with how to get one.
+    pub(crate) fn for_processor(kind: &str) -> Result<Carried, String> {
+        if kind == std::env::consts::ARCH {
+            return Carried::own();
+        }
+        let name = format!("{PROGRAM}-{kind}");
+        let how = format!("`cargo xtask dist {kind}` makes it");
+        let beside = std::env::current_exe().ok().map(|own| own.with_file_name(&name)).filter(|path| path.is_file());
+        let Some(path) = beside.or_else(|| on_the_path(&name)) else {
+            return Err(format!("it is {kind}, and there is no {name} beside this program or on the PATH; {how}"));
+        };
+        let program = fs::read(&path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
+        match interpreter(&program) {
+            None => Ok(Carried { files: vec![(PROGRAM.into(), program)] }),
+            Some(_) => Err(format!("{} is no static build; {how}", path.display())),
+        }
+    }
+
+    /// For a folder with this path, which the program names as the place of its loader. The name is put at the end of
+    /// the file, where there is room for any: the kernel reads it from wherever the header says.
+    pub(crate) fn in_folder(mut self, folder: &str) -> Carried {
+        if let Some((_, program)) = self.files.first_mut()
+            && let Some((header, _)) = interpreter(program)
+        {
+            let path = format!("{folder}/{LOADER}\0");
+            for (field, number) in [(OFFSET, program.len()), (LENGTH, path.len())] {
+                program[header + field..][..8].copy_from_slice(&(number as u64).to_le_bytes());
+            }
+            program.extend_from_slice(path.as_bytes());
+        }
+        self
+    }
+
     /// Tells versions apart.
     pub(crate) fn hash(&self) -> String {
         let mut hasher = DefaultHasher::new();
@@ -60,22 +93,6 @@ impl Carried {
             hasher.write(bytes);
         }
         format!("{:08x}", hasher.finish() as u32)
-    }
-
-    /// This program, for a folder whose path ends with what tells versions apart, and that path.
-    ///
-    /// # Errors
-    /// As [`new`](Carried::new).
-    pub(crate) fn by_hash(prefix: &str) -> Result<(String, Carried), String> {
-        let mut carried = Carried::new(&format!("{prefix}{:08x}", 0))?;
-        let folder = format!("{prefix}{}", carried.hash());
-        // As long as the one before it.
-        if let Some((_, program)) = carried.files.first_mut()
-            && let Some((at, _)) = interpreter(program)
-        {
-            program[at..at + folder.len()].copy_from_slice(folder.as_bytes());
-        }
-        Ok((folder, carried))
     }
 
     /// All files in an archive, in a folder of it, after some empty folders.
@@ -115,17 +132,22 @@ fn stripped() -> Option<Vec<u8>> {
     bytes.filter(|_| done.is_ok_and(|output| output.status.success()))
 }
 
-/// Where a program names its loader, and how much room there is for that (`PT_INTERP` of ELF for 64 bits).
-fn interpreter(program: &[u8]) -> Option<(usize, usize)> {
+/// Where a program header of ELF for 64 bits says at which byte of the file its segment is (`p_offset`).
+const OFFSET: usize = 8;
+/// And how long it is there (`p_filesz`).
+const LENGTH: usize = 32;
+
+/// Where the header is by which a program names its loader (`PT_INTERP`), and that name.
+fn interpreter(program: &[u8]) -> Option<(usize, String)> {
     const INTERPRETER: u64 = 3;
     let number = |at: usize, bytes: usize| {
-        let bytes = program.get(at..at + bytes)?;
+        let bytes = program.get(at..)?.get(..bytes)?;
         Some(bytes.iter().rev().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte)))
     };
     let (first, size, count) = (number(32, 8)? as usize, number(54, 2)? as usize, number(56, 2)? as usize);
-    let header = (0..count).map(|i| first + i * size).find(|at| number(*at, 4) == Some(INTERPRETER))?;
-    let (at, room) = (number(header + 8, 8)? as usize, number(header + 32, 8)? as usize);
-    program.get(at..at + room).map(|_| (at, room))
+    let header = (0..count).map(|i| first.saturating_add(i * size)).find(|at| number(*at, 4) == Some(INTERPRETER))?;
+    let name = program.get(number(header + OFFSET, 8)? as usize..)?.get(..number(header + LENGTH, 8)? as usize)?;
+    Some((header, String::from_utf8_lossy(name).trim_end_matches('\0').to_owned()))
 }
 
 #[cfg(test)]
@@ -134,10 +156,10 @@ mod tests {
 
     #[test]
     fn a_carried_program_runs_from_its_folder() {
-        let folder = tempfile::Builder::new().prefix("d").rand_bytes(4).tempdir_in("/tmp").unwrap();
+        let folder = tempfile::Builder::new().prefix(&"long".repeat(20)).tempdir().unwrap();
         let path = folder.path().to_str().unwrap();
-        let carried = Carried::new(path).unwrap();
-        assert_eq!(carried.hash(), Carried::new(path).unwrap().hash());
+        let carried = Carried::own().unwrap().in_folder(path);
+        assert_eq!(carried.hash(), Carried::own().unwrap().in_folder(path).hash());
         for (name, bytes) in &carried.files {
             fs::write(folder.path().join(name), bytes).unwrap();
             fs::set_permissions(folder.path().join(name), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
@@ -146,6 +168,7 @@ mod tests {
         let mut command = Command::new(folder.path().join(PROGRAM));
         let listed = command.arg("--list").env("LD_LIBRARY_PATH", path).output().unwrap();
         assert!(String::from_utf8_lossy(&listed.stdout).contains("a_carried_program"), "{listed:?}");
-        assert!(Carried::new(&"long".repeat(9)).is_err());
+        fs::remove_file(folder.path().join(LOADER)).unwrap();
+        assert!(command.output().is_err(), "it is the copy of the loader that loads it");
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_backend::clocks::{Change, Clock, Clocks, Enough, State, Watch};
+use duress_backend::clocks::{Change, Clock, Clocks, Enough, State, Watch, Whose};
 use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss};
 use duress_backend::links::Links;
 use duress_backend::{
@@ -182,19 +182,26 @@ impl Site for Spread {
         self.here.captured()
     }
 
+    fn mishaps(&self) -> Vec<String> {
+        self.lines.all().flat_map(|line| line.mishaps()).collect()
+    }
+
     /// Agents use some elsewhere.
     fn cpu_time(&self) -> Duration {
         self.here.cpu_time()
     }
 
     fn down(&self) -> Result<(), Error> {
-        self.lines.all().for_each(|line| line.look_at_its_clock());
         self.lines.all().for_each(|line| line.hang_up());
         self.here.down()
     }
 }
 
 impl Clocks for Spread {
+    fn whose(&self, host: &str) -> Whose {
+        self.line(host).map_or(Whose::Process, |line| line.clocks())
+    }
+
     fn skew(&self, host: &str, process: ProcessId, changes: &[(Clock, Change)]) -> Result<(), Error> {
         match self.line(host) {
             Some(line) => line.ask(&Ask::Skew { number: process.0, changes: changes.to_vec() }),

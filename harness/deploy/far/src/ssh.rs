@@ -1,25 +1,23 @@
 //! Hosts that are reached by SSH: by the user's own client, so with their keys, agent, names and known hosts.
 //!
-//! The program is carried there once, into a folder that is named by its contents, and stays there for the next run.
+//! Nothing is assumed of them but Linux, `sh` and `tar`: not the processor, the user's shell, or where programs may be.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod copy;
+
+use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::sync::{Arc, Mutex, OnceLock};
 
 use duress_backend::{Family, HostSpec, Lacking, Network, Places};
 use duress_local::MARK;
 
-use crate::agent::{ON_THEIR_NETWORK, now};
+use crate::agent::ON_THEIR_NETWORK;
 use crate::broker::Wanted;
-use crate::program::{Carried, PROGRAM, THIS_PROGRAM};
-use crate::stream::lock;
+use crate::program::{PROGRAM, THIS_PROGRAM};
 use crate::underlay;
-use crate::world::{World, fed, is_there, printed, setting};
+use crate::world::{World, is_there, setting};
 
-/// Where the program lies on a host; its contents' hash follows. A loader's path must not be longer.
-const FOLDER: &str = "/tmp/duress-";
-/// Destinations with commas between them, for scenarios that name none.
+/// Destinations with commas between them, or `@` and a file that has them, for scenarios that name none.
 const HOSTS: &str = "DURESS_HOSTS";
 /// The client, unless this variable names another.
 const CLIENT: &str = "DURESS_SSH";
@@ -32,18 +30,34 @@ fn client(destination: &str) -> Command {
     let mut command = Command::new(setting(CLIENT).as_deref().unwrap_or("ssh"));
     command.args(["-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10"]);
     // `host:port` is what people write, and what the client takes as a name.
-    let port = destination.contains(':') && !destination.contains("://") && !destination.contains('[');
+    let port = !destination.contains("://") && (destination.matches(':').count() == 1 || destination.contains("]:"));
     command.arg("--").arg(if port { format!("ssh://{destination}") } else { destination.into() });
     command
 }
 
+/// A line for `sh`, as it is told to whichever shell the user has. It must be without `'`, `!` and `\`, about which
+/// shells disagree.
+fn in_sh(line: &str) -> String {
+    debug_assert!(!line.contains(['\'', '!', '\\', '\n']), "{line}");
+    format!("exec sh -c '{line}'")
+}
+
 /// Where nodes are wanted: as the scenario has it, or the user.
-fn destinations(places: &Places) -> Vec<String> {
+fn named(places: &Places) -> Result<Vec<String>, String> {
     if !places.ssh.is_empty() {
-        return places.ssh.clone();
+        return Ok(places.ssh.clone());
     }
-    let said = setting(HOSTS).unwrap_or_default();
-    said.split(',').map(str::trim).filter(|one| !one.is_empty()).map(str::to_owned).collect()
+    let mut said = setting(HOSTS).unwrap_or_default();
+    if let Some(file) = said.strip_prefix('@') {
+        said = std::fs::read_to_string(file).map_err(|e| format!("can't read {file}, which {HOSTS} names: {e}"))?;
+    }
+    let lines = said.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
+    Ok(lines.flat_map(|line| line.split(',')).flat_map(str::split_whitespace).map(str::to_owned).collect())
+}
+
+/// The same, after that was [checked](World::check).
+fn destinations(places: &Places) -> Vec<String> {
+    named(places).unwrap_or_default()
 }
 
 impl World for Ssh {
@@ -57,10 +71,10 @@ impl World for Ssh {
 
     fn check(&self, hosts: &[HostSpec], places: &Places) -> Result<(), String> {
         places.without_images().and_then(|()| places.without_size()).map_err(|e| e.words)?;
-        let named: BTreeSet<String> = destinations(places).into_iter().collect();
+        let named: BTreeSet<String> = named(places)?.into_iter().collect();
         if named.is_empty() {
             let how = "name some in the scenario (hosts: {ssh: [user@a, user@b:2222]}) or by";
-            return Err(format!("no hosts are named; {how} {HOSTS}=user@a,user@b:2222"));
+            return Err(format!("no hosts are named; {how} {HOSTS}=user@a,user@b:2222 or {HOSTS}=@FILE"));
         }
         if setting(CLIENT).is_none() && !is_there("ssh") {
             return Err("there is no ssh on the PATH; install an SSH client".into());
@@ -136,49 +150,17 @@ impl World for Ssh {
             return Ok(command);
         };
         let network = if wanted.network == Network::Host { ON_THEIR_NETWORK } else { "" };
-        let folder = carried(destination)?;
+        let folder = copy::on(destination, wanted.run)
+            .map_err(|why| format!("this program can't be put on {destination}: {why}"))?;
+        let agent = format!("{folder}/{PROGRAM} agent");
         let mut command = client(destination);
-        command.arg(match &wanted.again {
-            Some(there) => format!("exec {folder}/{PROGRAM} agent --again {}", there.display()),
-            None => format!("exec {folder}/{PROGRAM} agent --lasting {network}"),
-        });
+        command.arg(in_sh(&match (&wanted.again, wanted.run) {
+            (Some(there), _) => format!("exec {agent} --again \"{}\"", there.display()),
+            // Touched, it is known to be in use.
+            (None, None) => format!("touch {folder}; exec {agent} --lasting {network}"),
+            // One that fails leaves the others on its host the time to start, and to say why they do.
+            (None, Some(_)) => format!("{agent} --lasting {network} || sleep 2; rm -rf {folder}"),
+        }));
         Ok(command)
     }
-}
-
-/// Sees to it that the program is on a host, and says where.
-fn carried(destination: &str) -> Result<String, String> {
-    static THERE: Mutex<BTreeMap<String, Arc<Mutex<bool>>>> = Mutex::new(BTreeMap::new());
-    static PROGRAM_ITSELF: OnceLock<Result<(String, Carried), String>> = OnceLock::new();
-    let (folder, program) = PROGRAM_ITSELF.get_or_init(|| Carried::by_hash(FOLDER)).as_ref().map_err(String::clone)?;
-    // Several nodes may be on one host: the first sees to it.
-    let there = lock(&THERE).entry(destination.into()).or_default().clone();
-    let mut there = lock(&there);
-    if !*there {
-        // Touched, it is known to be in use.
-        let finds = format!("[ -O {folder} ] && [ -x {folder}/{PROGRAM} ] && touch {folder} && echo there");
-        let found = printed(client(destination).arg(format!("uname -m; {{ {finds}; }} || true")))?;
-        let (said, ours) = (|word: &str| found.lines().any(|line| line.trim() == word), std::env::consts::ARCH);
-        if !said(ours) {
-            let other = found.lines().next().unwrap_or_default().trim();
-            return Err(format!("{destination} is {other}, and this program is for {ours}: use one built there"));
-        }
-        if !said("there") {
-            put(destination, folder, program)?;
-        }
-        *there = true;
-    }
-    Ok(folder.clone())
-}
-
-/// Puts the program into its folder on a host.
-fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String> {
-    // Of other builds, what nobody has used for a week goes, and what was never whole.
-    let names = r"\( -name 'duress-????????' -o -name 'duress-????????.*' \)";
-    let old = format!("find /tmp -maxdepth 1 {names} -user $(id -u) -mtime +7 -exec rm -rf {{}} +");
-    // Others may do the same at the same time. Who comes second moves a copy into the folder, which does no harm.
-    let new = format!("{folder}.{}", now());
-    let takes = format!("umask 077 && mkdir {new} && tar -x -C {new} && mv {new} {folder} && {old}");
-    fed(client(destination).arg(takes), &program.archive("", &[])?)
-        .map_err(|why| format!("this program can't be put on {destination}: {why}"))
 }

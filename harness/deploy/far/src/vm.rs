@@ -1,22 +1,26 @@
 //! Virtual machines of QEMU: a kernel of this machine's, and this program as all there is on it.
 
+mod boot;
+
 use std::fs;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_backend::clocks::Whose;
 use duress_backend::{Family, HostSpec, Places};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 
 use crate::broker::{self, Wanted};
-use crate::program::{Carried, PROGRAM};
-use crate::stream::lock;
+use crate::kernel_clocks;
+use crate::program::PROGRAM;
 use crate::world::{World, is_there, printed, setting};
+use boot::{Kernel, Root};
 
 /// The kernel to boot, unless one is found.
 const KERNEL: &str = "DURESS_KERNEL";
@@ -39,6 +43,10 @@ const NEEDED_TO_KEEP: &[&str] = &["virtio_blk", "crc32c_generic", "ext4"];
 /// And for one of the user's, with the file systems that are on most.
 const NEEDED_FOR_DISKS: &[&str] = &["virtio_blk", "crc32c_generic", "ext4", "xfs"];
 
+/// What a kernel is told so that it boots sooner, most of all where it is emulated: nobody attacks it, and programs that
+/// are always at the same addresses are translated once.
+const QUICK: &str = "quiet mitigations=off cryptomgr.notests init_on_alloc=0 nokaslr norandmaps no_timer_check";
+
 /// What the emulator makes.
 const MACHINE: &str = if cfg!(target_arch = "aarch64") { "virt" } else { "q35" };
 
@@ -60,7 +68,10 @@ impl World for Machines {
     }
 
     fn check(&self, _: &[HostSpec], places: &Places) -> Result<(), String> {
-        places.without_images().and_then(|()| places.without_size()).map_err(|e| e.words)?;
+        places.without_images().map_err(|e| e.words)?;
+        if places.size.cpu_millis.is_some_and(|millis| !millis.is_multiple_of(1000)) {
+            return Err("machines have whole processors; make `hosts.cpus` a whole number".into());
+        }
         if let Some(disk) = &places.disk {
             fs::File::open(disk).map_err(|e| format!("can't read {}: {e}", disk.display()))?;
         }
@@ -96,11 +107,12 @@ impl World for Machines {
     fn command(&self, wanted: &Wanted) -> Result<Command, String> {
         let kernel = Kernel::find()?;
         let (memory, for_disks) = match (&wanted.place, wanted.keeps) {
-            (Some(_), _) => ("512", NEEDED_FOR_DISKS),
-            (None, true) => ("256", NEEDED_TO_KEEP),
-            (None, false) => ("192", &[][..]),
+            (Some(_), _) => (512, NEEDED_FOR_DISKS),
+            (None, true) => (256, NEEDED_TO_KEEP),
+            (None, false) => (192, &[][..]),
         };
-        let start = initial(&kernel, for_disks)?;
+        let memory = wanted.size.memory_mb.unwrap_or(memory);
+        let cpus = wanted.size.cpu_millis.map_or(1, |millis| millis / 1000).to_string();
         let mut command = Command::new(emulator());
         // SAFETY: a single system call on nothing but numbers.
         #[expect(unsafe_code, reason = "only the child itself can ask to die with whoever started it")]
@@ -109,10 +121,21 @@ impl World for Machines {
         }
         let accelerator = setting(ACCELERATOR).unwrap_or_else(|| usual_accelerator(&kernel).into());
         command.args(["-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-name", &wanted.host]);
-        command.args(["-machine", MACHINE, "-accel", &accelerator, "-cpu", "max", "-smp", "1", "-m", memory]);
+        command.args([
+            "-machine",
+            MACHINE,
+            "-accel",
+            &accelerator,
+            "-cpu",
+            "max",
+            "-smp",
+            &cpus,
+            "-m",
+            &memory.to_string(),
+        ]);
         if let Some(disk) = &wanted.place {
-            // What is written to it goes with the machine. Commas are doubled, as the emulator wants it.
-            let file = disk.replace(',', ",,");
+            // What is written to it goes with the machine.
+            let file = told(Path::new(disk));
             let drive = format!("file={file},format={},if=none,id=disk,snapshot=on", format(Path::new(disk))?);
             command.args(["-drive", &drive, "-device", "virtio-blk-pci,drive=disk"]);
         }
@@ -123,14 +146,27 @@ impl World for Machines {
             command.args(["-drive", &drive, "-device", &format!("virtio-blk-pci,drive=kept,serial={KEPT}")]);
         }
         let folder = broker::own_folder().map_err(|e| e.to_string())?;
-        let monitor = folder.join(broker::monitor_of(&wanted.host)).display().to_string().replace(',', ",,");
+        let monitor = told(&folder.join(broker::monitor_of(&wanted.host)));
         command.args(["-qmp", &format!("unix:{monitor},server=on,wait=off")]);
-        command.arg("-kernel").arg(&kernel.image).arg("-initrd").arg(&start);
+        command.arg("-kernel").arg(&kernel.image);
+        let first = match Root::of(&kernel, for_disks)? {
+            Root::Disk(disk) => {
+                let drive = format!("file={},format=raw,if=none,id=root,snapshot=on", told(&disk));
+                command.args(["-drive", &drive, "-device", "nvme,drive=root,serial=duress-root"]);
+                "root=/dev/nvme0n1 rootfstype=ext4 rootflags=noinit_itable rootwait rw devtmpfs.mount=0 init"
+            }
+            Root::Archive(archive) => {
+                command.arg("-initrd").arg(archive);
+                "rootfstype=ramfs rdinit"
+            }
+        };
         let console = if cfg!(target_arch = "aarch64") { "ttyAMA0" } else { "ttyS0" };
         // What the kernel doesn't know becomes the first process's environment. That one finds its libraries by it:
         // until /proc is there, it can't tell where it is itself.
         let libraries = format!("LD_LIBRARY_PATH={FOLDER}");
-        let boots = format!("console={console} quiet panic=-1 {libraries} rdinit={FOLDER}/{PROGRAM} -- machine");
+        let clocks = if wanted.clocks == Whose::Machine { kernel_clocks::OURS } else { "" };
+        let boots =
+            format!("console={console} {QUICK} panic=-1 {clocks} {libraries} {first}={FOLDER}/{PROGRAM} -- machine");
         command.args(["-append", &boots]);
         // The kernel's last words are on standard error, and the agent speaks on the port.
         command.args(["-chardev", "file,id=console,append=on,path=/dev/stderr", "-serial", "chardev:console"]);
@@ -144,15 +180,28 @@ impl World for Machines {
 fn kept(host: &str) -> Result<String, String> {
     let path = broker::own_folder().map_err(|e| e.to_string())?.join(format!("{host}.disk"));
     if !path.exists() {
-        let made = fs::File::create(&path).and_then(|file| file.set_len(ROOM));
-        made.map_err(|e| format!("can't make {}: {e}", path.display()))?;
-        // Users don't have its folder on their PATH.
-        let paths = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
-        let mut make = Command::new("mke2fs");
-        make.args(["-q", "-t", "ext4", "-E", "lazy_itable_init=1,lazy_journal_init=1"]).arg(&path).env("PATH", paths);
-        printed(&mut make).map_err(|why| format!("{why}; harm of disks takes it (Debian: e2fsprogs)"))?;
+        make_disk(&path, None).map_err(|why| format!("{why}; harm of disks takes it (Debian: e2fsprogs)"))?;
     }
-    Ok(path.display().to_string().replace(',', ",,"))
+    Ok(told(&path))
+}
+
+/// Makes a disk with a file system: an empty one, or one with what is in a folder, which nobody needs after a crash.
+fn make_disk(path: &Path, with: Option<&Path>) -> Result<(), String> {
+    let made = fs::File::create(path).and_then(|file| file.set_len(ROOM));
+    made.map_err(|e| format!("can't make {}: {e}", path.display()))?;
+    // Users don't have its folder on their PATH.
+    let paths = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
+    let mut make = Command::new("mke2fs");
+    make.args(["-q", "-t", "ext4", "-E", "lazy_itable_init=1,lazy_journal_init=1"]).env("PATH", paths);
+    if let Some(folder) = with {
+        make.args(["-O", "^has_journal", "-d"]).arg(folder);
+    }
+    printed(make.arg(path)).map(drop)
+}
+
+/// A path among the emulator's options: its commas are doubled.
+fn told(path: &Path) -> String {
+    path.display().to_string().replace(',', ",,")
 }
 
 /// How a disk is written down in its file.
@@ -194,118 +243,4 @@ fn a_guest_runs(kernel: &Kernel) -> io::Result<bool> {
     guest.kill()?;
     guest.wait()?;
     Ok(false)
-}
-
-/// A kernel, and where its modules are.
-struct Kernel {
-    image: PathBuf,
-    modules: PathBuf,
-}
-
-impl Kernel {
-    /// The one that the user names, or the newest that can be read.
-    fn find() -> Result<Kernel, String> {
-        let how = format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL}=/boot/vmlinuz-…");
-        let named = setting(KERNEL).map(PathBuf::from);
-        let found = || {
-            let boot = fs::read_dir("/boot").ok()?;
-            let all = boot.flatten().map(|entry| entry.path());
-            all.filter(|path| version(path).is_some() && fs::File::open(path).is_ok()).max()
-        };
-        let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {how}"))?;
-        let version = version(&image).ok_or_else(|| format!("{} is not called vmlinuz-…", image.display()))?;
-        // Beside /boot, wherever that is.
-        let root = image.parent().and_then(Path::parent).unwrap_or(Path::new("/"));
-        let modules = root.join("lib/modules").join(version);
-        match modules.join("modules.dep").is_file() {
-            true => Ok(Kernel { image, modules }),
-            false => Err(format!("the kernel {} has no modules in {}; {how}", image.display(), modules.display())),
-        }
-    }
-
-    /// The modules that a machine needs, each after those that it needs itself. What is not there is built in.
-    fn needed(&self, for_disks: &[&str]) -> Result<Vec<PathBuf>, String> {
-        let list = fs::read_to_string(self.modules.join("modules.dep")).map_err(|e| e.to_string())?;
-        let mut files: Vec<PathBuf> = Vec::new();
-        for name in NEEDED.iter().chain(for_disks) {
-            let is_it = |path: &str| {
-                let file = path.rsplit('/').next().unwrap_or_default();
-                file.split('.').next().is_some_and(|found| found.replace('-', "_") == *name)
-            };
-            let Some((file, needs)) =
-                list.lines().filter_map(|line| line.split_once(':')).find(|(file, _)| is_it(file))
-            else {
-                continue;
-            };
-            // Those needed most come last there.
-            for path in needs.split_whitespace().rev().chain([file]) {
-                let path = self.modules.join(path);
-                if !files.contains(&path) {
-                    files.push(path);
-                }
-            }
-        }
-        Ok(files)
-    }
-}
-
-fn version(image: &Path) -> Option<&str> {
-    image.file_name()?.to_str()?.strip_prefix("vmlinuz-")
-}
-
-/// The file system that machines start with: this program and the kernel's modules, those for disks as far as they are
-/// needed. Made once for each run of this program, and gone with its broker's folder.
-fn initial(kernel: &Kernel, for_disks: &[&str]) -> Result<PathBuf, String> {
-    static MAKING: Mutex<()> = Mutex::new(());
-    let _making = lock(&MAKING);
-    let path = broker::own_folder().map_err(|e| e.to_string())?.join(format!("initrd-{}", for_disks.len()));
-    if path.is_file() {
-        return Ok(path);
-    }
-    let mut archive = Archive::default();
-    for folder in ["dev", "proc", "sys", "tmp", "etc", "run", &FOLDER[1..], &MODULES[1..]] {
-        archive.add(folder, 0o40_755, &[]);
-    }
-    for (name, bytes) in &Carried::new(FOLDER)?.files {
-        archive.add(&format!("{}/{name}", &FOLDER[1..]), 0o100_755, bytes);
-    }
-    for (place, path) in kernel.needed(for_disks)?.iter().enumerate() {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let bytes = fs::read(path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
-        archive.add(&format!("{}/{place:03}-{name}", &MODULES[1..]), 0o100_644, &bytes);
-    }
-    fs::write(&path, archive.end()).map_err(|e| format!("can't write {}: {e}", path.display()))?;
-    Ok(path)
-}
-
-/// An archive as kernels unpack it: cpio's `newc` (the kernel's Documentation/driver-api/early-userspace/buffer-format).
-#[derive(Default)]
-struct Archive {
-    bytes: Vec<u8>,
-    entries: u32,
-}
-
-impl Archive {
-    fn add(&mut self, name: &str, mode: u32, content: &[u8]) {
-        self.entries += 1;
-        let size = content.len() as u32;
-        // Inode, mode, user, group, links, time, size, device (2), its own device (2), length of the name, checksum.
-        let fields = [self.entries, mode, 0, 0, 1, 0, size, 0, 0, 0, 0, name.len() as u32 + 1, 0];
-        self.bytes.extend_from_slice(b"070701");
-        fields.iter().for_each(|field| self.bytes.extend_from_slice(format!("{field:08X}").as_bytes()));
-        self.bytes.extend_from_slice(name.as_bytes());
-        self.bytes.push(0);
-        self.align();
-        self.bytes.extend_from_slice(content);
-        self.align();
-    }
-
-    fn align(&mut self) {
-        self.bytes.resize(self.bytes.len().next_multiple_of(4), 0);
-    }
-
-    fn end(mut self) -> Vec<u8> {
-        self.add("TRAILER!!!", 0, &[]);
-        self.bytes
-    }
 }

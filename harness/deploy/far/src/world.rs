@@ -2,16 +2,18 @@
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 
+use duress_backend::clocks::{Change, Clock, Whose};
 use duress_backend::{Backend, Error, Family, HostSpec, Inside, Lacking, Network, Options, Places, Site, Size};
 use duress_local::BACKEND as LOCAL;
 
 use crate::broker::{Broker, Wanted};
 use crate::site::Spread;
 use crate::stream::lock;
-use crate::{docker, ssh, vm};
+use crate::{agent, docker, kernel_clocks, ssh, vm};
 
 /// A world where agents can be had.
 pub(crate) trait World: Sync {
@@ -79,8 +81,13 @@ pub(crate) fn named(name: &str) -> Option<&'static dyn World> {
 
 /// Whether a program is on the PATH, or where its path says.
 pub(crate) fn is_there(program: &str) -> bool {
+    on_the_path(program).is_some()
+}
+
+/// Where it is then.
+pub(crate) fn on_the_path(program: &str) -> Option<PathBuf> {
     let paths = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&paths).any(|folder| folder.join(program).is_file())
+    std::env::split_paths(&paths).map(|folder| folder.join(program)).find(|path| path.is_file())
 }
 
 /// What a command prints, unless it fails: then what it says about that.
@@ -91,18 +98,18 @@ pub(crate) fn printed(command: &mut Command) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(format!("{program}: {}", text(&output.stderr))) }
 }
 
-/// Has a command read all of this, and waits for its end.
+/// Has a command read all of this, and waits for its end: what it prints, which must be little.
 ///
 /// # Errors
 /// What it says if it fails.
-pub(crate) fn fed(command: &mut Command, input: &[u8]) -> Result<(), String> {
+pub(crate) fn fed(command: &mut Command, input: &[u8]) -> Result<String, String> {
     let program = command.get_program().display().to_string();
-    let piped = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().map_err(|e| format!("can't run {program}: {e}"))?;
     let written = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(input));
     let output = child.wait_with_output().map_err(|e| e.to_string())?;
     match (output.status.success(), written) {
-        (true, Ok(())) => Ok(()),
+        (true, Ok(())) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         (true, Err(error)) => Err(format!("{program}: {error}")),
         (false, _) => Err(format!("{program}: {}", String::from_utf8_lossy(&output.stderr).trim())),
     }
@@ -133,7 +140,14 @@ impl<W: World> Backend for Far<W> {
         self.0.lacks(family, places)
     }
 
+    fn lacks_for_clocks(&self, changes: &[(Clock, Change)], places: &Places) -> Option<Lacking> {
+        kernel_clocks::lacks(changes).filter(|_| places.clocks == Whose::Machine)
+    }
+
     fn check(&self, hosts: &[HostSpec], places: &Places) -> Result<(), Error> {
+        if !self.0.has_monitors() {
+            places.without_machines()?;
+        }
         self.0.check(hosts, places).map_err(|why| Error::failed(format!("--world {} can't be had: {why}", self.name())))
     }
 
@@ -156,6 +170,7 @@ impl<W: World> Backend for Far<W> {
 
     fn up(&self, hosts: &[HostSpec], options: &Options) -> Result<Box<dyn Site>, Error> {
         let network = self.0.network(&options.places);
+        let run = (!options.places.keep_agent).then(agent::now);
         let wanted = |place: usize, host: &HostSpec| Wanted {
             world: self.name().into(),
             host: host.name.clone(),
@@ -163,6 +178,8 @@ impl<W: World> Backend for Far<W> {
             place: host.node.then(|| self.0.place(place, &host.name, &options.places)).flatten(),
             network,
             again: None,
+            run,
+            clocks: options.places.clocks,
             keeps: options.disks,
             size: if host.node { options.places.size } else { Size::default() },
         };

@@ -86,6 +86,9 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
         from: From::Text(issue::text(&scenario, repro.as_ref(), results.as_ref(), simulated)),
     });
     let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("duress-{name}.zip")));
+    if args.json && !args.dry_run && output.as_os_str() == "-" {
+        return Err(Failure::Usage("--json and `-o -` both want the standard output; name a file by -o".into()));
+    }
     let special = output.as_os_str() == "-" || output.metadata().is_ok_and(|there| !there.is_file());
     let written = if args.dry_run || special {
         write(&parts, &mask, simulated, io::Cursor::new(Vec::new())).and_then(|(listed, whole)| {

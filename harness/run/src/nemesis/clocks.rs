@@ -116,8 +116,8 @@ impl Nemesis {
         if let Some(trouble) = trouble {
             return found.wrong.push(format!("{host}: {trouble}"));
         }
-        // One that stands still asks for nothing.
-        let asks = changed.is_some() && state != ProcessState::Stopped;
+        // One that stands still asks for nothing, and nobody gets past the clocks of a machine.
+        let asks = changed.is_some() && state != ProcessState::Stopped && !skews::of_machine(&*self.cluster.site, host);
         let hands = Hand::of(clocks);
         let strobes: Vec<Option<i64>> = hands.iter().map(|hand| skews::strobe(&all, *hand)).collect();
         let of = |(hand, strobe): (&Hand, &Option<i64>)| Enough {

@@ -13,7 +13,7 @@ use duress_history::Stage;
 
 use super::{Force, Found, InForce, Nemesis, blocking, release};
 use crate::RunError;
-use crate::skews::Skew;
+use crate::skews::{self, Skew};
 
 /// What their clocks do meanwhile.
 const STAND: (Clocks, ClockChange) = (Clocks::All, ClockChange::Freeze);
@@ -32,9 +32,16 @@ impl Nemesis {
                 force.suspended.insert(host.clone(), process);
             }
         }
-        self.skew_clocks(resolved, STAND, real).await?;
+        self.skew_clocks(&self.with_own_clocks(resolved), STAND, real).await?;
         self.harm_processes(resolved, HostHarm::Stop, force, real).await?;
         if real { self.stand_still(resolved, force, true).await } else { Ok(()) }
+    }
+
+    /// Of a fault's hosts those whose processes have clocks of their own. Those of a machine stand when it does.
+    fn with_own_clocks(&self, resolved: &Resolved) -> Resolved {
+        let mut resolved = resolved.clone();
+        resolved.hosts.retain(|host| !skews::of_machine(&*self.cluster.site, host));
+        resolved
     }
 
     /// Has the machines of nodes stand still or go on, if they are such. Another fault may still want them to stand.
@@ -59,12 +66,13 @@ impl Nemesis {
 
     pub(super) async fn go_on(self: &Arc<Self>, resolved: &Resolved, force: &mut Force) -> Result<(), RunError> {
         self.stand_still(resolved, force, false).await?;
-        for host in &resolved.hosts {
+        let skewed = self.with_own_clocks(resolved);
+        for host in &skewed.hosts {
             let (clocks, change) = RUN;
             // As long as something is in force on them, they aren't set to the true time.
             self.cluster.skews.add(host, Skew { clocks, change, before: None, trouble: None, sabotaged: false });
         }
-        self.mend_clocks(resolved, STAND).await?;
+        self.mend_clocks(&skewed, STAND).await?;
         self.mend_processes(resolved, HostHarm::Stop, force).await
     }
 

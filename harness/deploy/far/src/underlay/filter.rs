@@ -17,7 +17,7 @@ use duress_backend::links::{ALL, Counters, Rule};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::world::printed;
+use crate::world::fed;
 
 /// Changes nothing, and fails where a table can't be had.
 const TRY: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet duress { flags owner; }; \
@@ -26,7 +26,7 @@ const TRY: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet duress
 
 /// What keeps a host from having such a table, if anything does. The command has a shell there carry out its last argument.
 pub(crate) fn lacks(shell: &mut Command) -> Option<String> {
-    let said = printed(shell.arg(TRY)).err()?;
+    let said = fed(shell.arg("sh"), TRY.as_bytes()).err()?;
     // Who can't be reached may have one.
     let why = said.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
     let advice = match why {

@@ -1,0 +1,24 @@
+# What has to be known of a host before this program is put there. Each line that counts begins with `duress`.
+echo "duress processor $(uname -m)"
+me=$(id -u)
+for base in "${TMPDIR:-/tmp}" /var/tmp "$HOME"; do
+    # Paths are said to shells later.
+    case $base in [!/]* | *[!A-Za-z0-9/._@-]* | "") continue ;; esac
+    # Nothing may be run from some folders.
+    trial=$(mktemp "$base/duress-trial-XXXXXX" 2>/dev/null) || continue
+    echo '#!/bin/sh' >"$trial" && chmod 700 "$trial" && "$trial" 2>/dev/null
+    failed=$?
+    rm -f "$trial"
+    [ "$failed" = 0 ] || continue
+    echo "duress place $base/duress-agent-$me-"
+    for copy in "$base/duress-agent-$me-"*; do
+        [ -O "$copy" ] && [ ! -h "$copy" ] || continue
+        if [ -n "$(find "$copy" -prune -mtime +7)" ]; then
+            rm -rf "$copy"
+        elif [ -x "$copy/duress" ]; then
+            echo "duress copy $copy"
+        fi
+    done
+    break
+done
+exit 0
