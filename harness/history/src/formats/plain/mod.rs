@@ -57,8 +57,8 @@ pub struct Plain {
     pub processes: usize,
     /// Keys; none in a history without them.
     pub keys: usize,
-    /// What each key of a history of registers is, as a number that stands for it.
-    pub(super) names: Vec<u32>,
+    /// What each entry of a history of registers is.
+    index: Vec<part::Indexed>,
     /// Keys of which something is known, or the one object.
     pub parts: usize,
     /// Operations that tell nothing.

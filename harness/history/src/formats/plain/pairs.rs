@@ -1,6 +1,7 @@
 //! Puts the lines of a plain history together, and gives up where anything about them is to be said.
 
 use super::block::{Block, Lines, Order, Together};
+use super::part::Indexed;
 use super::scan::{Line, NIL, Said, Scanned, Scanner, What};
 use super::{Kind, Moment, Numbers, Op, Operation as Example, Outcome, Plain, Value, examples};
 use crate::Function;
@@ -43,6 +44,8 @@ pub(super) struct Pairs {
     /// The number of each key, one higher; 0 is none.
     keys: Vec<u32>,
     known_keys: u32,
+    /// What each entry is.
+    index: Vec<Indexed>,
     /// Whether keys stand in values, or beside them.
     within: Option<bool>,
     beside: Option<bool>,
@@ -69,7 +72,7 @@ pub(super) struct Paired {
     pub(super) failed: usize,
     pub(super) processes: usize,
     pub(super) keys: usize,
-    pub(super) names: Vec<u32>,
+    pub(super) index: Vec<Indexed>,
     /// Keys of which something is known.
     pub(super) parts: usize,
     pub(super) silent: usize,
@@ -96,6 +99,7 @@ impl Together for Pairs {
                 }
             } else {
                 self.others += 1;
+                self.index.push(Indexed::OTHER);
             }
             self.entries += 1;
         }
@@ -140,6 +144,7 @@ impl Pairs {
         if let Process::Busy(_) = std::mem::replace(&mut self.processes[process], busy) {
             return None;
         }
+        self.index.push(Indexed::invocation(key));
         self.operations.push(Operation { key, action, invoked: self.entries, returned: PENDING });
         Some(())
     }
@@ -166,6 +171,7 @@ impl Pairs {
         let process = self.processes.get_mut(line.process as usize)?;
         let Process::Busy(at) = std::mem::replace(process, Process::Idle) else { return None };
         let asked = self.operations[at as usize];
+        self.index.push(Indexed::completion(asked.key));
         let within = self.within == Some(true);
         // What stands in the completion's value besides the key.
         let (key, said) = match (within, line.said) {
@@ -242,7 +248,7 @@ impl Pairs {
             failed: self.failed,
             processes: self.processes.iter().filter(|process| **process != Process::Unknown).count(),
             keys: self.known_keys as usize,
-            names: names(&self.keys, self.known_keys),
+            index: self.index,
             parts: seen.into_iter().filter(|seen| *seen).count(),
             functions: [(self.reads, Function::Read), (self.writes, Function::Write), (self.cas, Function::Cas)]
                 .into_iter()
@@ -250,17 +256,6 @@ impl Pairs {
                 .collect(),
         })
     }
-}
-
-/// The key that each number stands for.
-fn names(keys: &[u32], known: u32) -> Vec<u32> {
-    let mut names = vec![NIL; known as usize];
-    for (key, number) in (0..).zip(keys) {
-        if let Some(name) = number.checked_sub(1).and_then(|at| names.get_mut(at as usize)) {
-            *name = key;
-        }
-    }
-    names
 }
 
 impl Paired {
@@ -292,7 +287,7 @@ impl Paired {
             operations: [self.operations, self.ok, self.failed],
             processes: self.processes,
             keys: self.keys,
-            names: self.names,
+            index: self.index,
             parts: self.parts,
             silent: self.silent,
             others: self.others,

@@ -1,12 +1,25 @@
 //! A part of a plain history once more, to tell all that there is to say of it: the operations on some keys.
 
-use std::collections::HashSet;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 
-use super::block::Lines;
-use super::pairs::{MOST, OfRegisters};
-use super::scan::{Line, Said, Scanned, Scanner};
-use super::{Feed, Format, Imported, Kind, Options, Plain};
+use super::{Imported, Options, Plain};
+
+/// What has to be known of an entry to pass over it unread: the number of its key, twice, and one more if it invokes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Indexed(u32);
+
+impl Indexed {
+    /// One of no client.
+    pub(super) const OTHER: Indexed = Indexed::completion(u32::MAX >> 1);
+
+    pub(super) const fn invocation(key: u32) -> Indexed {
+        Indexed(key << 1 | 1)
+    }
+
+    pub(super) const fn completion(key: u32) -> Indexed {
+        Indexed(key << 1)
+    }
+}
 
 /// Some of a history's operations.
 #[derive(Debug)]
@@ -18,73 +31,37 @@ pub struct Part {
 }
 
 /// Reads the operations on some keys of a history of registers that [`read`](super::read) took, whose text is here
-/// again. `keys` are their numbers in it. `None`: it has no keys, or is another text by now.
+/// again. `keys` are their numbers in it. `None`: it has no keys, has several entries on a line, or is another
+/// text by now.
 pub fn on_keys(from: impl Read, options: &Options, plain: &Plain, keys: &[u32]) -> Option<Part> {
-    let wanted: HashSet<u32> = keys.iter().map(|key| plain.names.get(*key as usize).copied()).collect::<Option<_>>()?;
-    let json = plain.examples.format == Format::Json;
-    let mut text = crate::formats::open(from, options).ok()?;
-    let left = options.max_bytes;
-    let mut feed = Feed { size: super::BLOCK, kept: Vec::new(), keep: false, rest: Vec::new(), left, error: None };
-    let mut only = Only { wanted, within: plain.examples.independent, busy: Vec::new(), count: 0, numbers: Vec::new() };
-    let mut kept = Vec::new();
+    let mut wanted = vec![false; plain.keys];
+    for key in keys {
+        *wanted.get_mut(*key as usize)? = true;
+    }
+    let text = crate::formats::open(from, options).ok()?.take(options.max_bytes);
+    let mut text = BufReader::with_capacity(super::BLOCK / 4, text);
+    let (mut kept, mut numbers, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut entries = plain.index.iter();
     loop {
-        let block = feed.next(&mut text)?;
-        if block.is_empty() {
+        let start = kept.len();
+        if text.read_until(b'\n', &mut kept).ok()? == 0 {
             break;
         }
-        only.block(&block, json, &mut kept)?;
+        if kept[start..].iter().all(|byte| matches!(byte, b'\n' | b'\r' | b' ')) {
+            continue;
+        }
+        let Indexed(entry) = entries.next()?;
+        let invokes = entry & 1 == 1;
+        if wanted.get((entry >> 1) as usize) == Some(&true) {
+            numbers.extend(invokes.then_some(count));
+        } else {
+            // The others stay at their lines.
+            kept.truncate(start);
+            kept.push(b'\n');
+        }
+        count += usize::from(invokes);
     }
     let options = Options { format: Some(plain.examples.format), ..options.clone() };
     let history = crate::formats::read(&kept[..], &options).ok()?;
-    (history.operations.len() == only.numbers.len()).then_some(Part { history, numbers: only.numbers })
-}
-
-struct Only {
-    wanted: HashSet<u32>,
-    within: bool,
-    /// Of each process, whether what it has in progress is wanted.
-    busy: Vec<bool>,
-    count: usize,
-    numbers: Vec<usize>,
-}
-
-impl Only {
-    /// Copies what is wanted of a block; of the rest only the ends of lines.
-    fn block(&mut self, text: &[u8], json: bool, kept: &mut Vec<u8>) -> Option<()> {
-        let (mut scanner, mut lines) = (Scanner { bytes: text, at: 0, json }, OfRegisters);
-        loop {
-            kept.resize(kept.len() + scanner.ends_of_lines(), b'\n');
-            if !scanner.more() {
-                return Some(());
-            }
-            let start = scanner.at;
-            let Scanned { line, .. } = lines.line(&mut scanner)?;
-            if line.is_some_and(|line| self.wants(&line)) {
-                kept.extend_from_slice(&text[start..scanner.at]);
-            }
-        }
-    }
-
-    fn wants(&mut self, line: &Line) -> bool {
-        let process = line.process as usize;
-        if process >= self.busy.len().min(MOST) {
-            self.busy.resize((process + 1).min(MOST).next_power_of_two(), false);
-        }
-        if line.kind != Kind::Invoke {
-            return self.busy.get(process).copied().unwrap_or(false);
-        }
-        let key = match (self.within, line.said) {
-            (true, Said::Two(key, _) | Said::Three(key, ..)) => Some(key),
-            _ => line.key,
-        };
-        let wanted = key.is_some_and(|key| self.wanted.contains(&key));
-        if let Some(busy) = self.busy.get_mut(process) {
-            *busy = wanted;
-        }
-        if wanted {
-            self.numbers.push(self.count);
-        }
-        self.count += 1;
-        wanted
-    }
+    (entries.len() == 0 && history.operations.len() == numbers.len()).then_some(Part { history, numbers })
 }

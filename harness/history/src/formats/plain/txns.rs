@@ -354,7 +354,7 @@ impl Transactions {
             operations: [self.history.transactions.len(), self.ok, self.failed],
             processes: self.processes.iter().flatten().count(),
             keys: 0,
-            names: Vec::new(),
+            index: Vec::new(),
             parts: 1,
             silent: 0,
             others: self.others,
