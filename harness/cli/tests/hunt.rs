@@ -130,9 +130,23 @@ fn configurations_stand_where_theory_puts_them() {
     assert_eq!(class(&["target.kind=primary-backup", "target.failover=timeout"]), "PA/EC");
 }
 
+/// The first seed found it, and draws another run by now. That the second still shows it is seen with the bug put back.
 #[test]
 fn a_seed_that_lost_a_write_is_clean() {
     clean(&["examples/bugs/vote.yaml", "--seed", "18785", "--seeds", "1"]);
+    let seed = ["examples/bugs/vote-late-snapshots.yaml", "--seed", "10000051", "--seeds", "1"];
+    clean(&seed);
+    let results = found(&[&seed[..], &["--bug", "snapshot-replaces-whole-log", "--shrink", "60s"]].concat());
+    assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 15, "{results:#}");
+}
+
+/// A holder uses the resource a hundred times, and who is refused asks as often.
+#[test]
+fn findings_of_locks_are_short() {
+    for bug in ["fencing-token-reused", "lock-released-by-stale-holder", "lease-renewed-after-expiry"] {
+        let results = found(&["examples/bugs/vote-locks.yaml", "--bug", bug, "--seed", "10000000", "--seeds", "50"]);
+        assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 8, "{results:#}");
+    }
 }
 
 /// Connections that stall, because packets are lost, have nodes shut each other off again and again.

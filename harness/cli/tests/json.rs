@@ -130,7 +130,8 @@ fn every_command_says_what_the_schema_says() {
     let run = folder.path().join("atc-split-brain/latest");
     commands.push(("run", vec!["check", run.to_str().unwrap()]));
     commands.push(("bundle", vec!["bundle", run.to_str().unwrap(), "--dry-run"]));
-    let mut seen = vec!["replay".to_owned(), "bisect".to_owned()];
+    commands.push(("init", vec!["init", "exec", "--dir", out]));
+    let mut seen = vec!["replay".to_owned(), "bisect".to_owned(), served(out)];
     for (name, mut words) in commands {
         words.push("--json");
         let (_, said) = duress(Path::new(ROOT), &words);
@@ -149,7 +150,8 @@ fn every_command_says_what_the_schema_says() {
         assert!(std::env::var_os("CI").is_none(), "CI must be able to run clusters");
         eprintln!("SKIPPED: commands of kept clusters: this machine can't run any");
         seen.extend(
-            ["up", "ps", "status", "ask", "load", "exec", "events", "logs", "fault", "heal", "down"].map(String::from),
+            ["up", "ps", "status", "ask", "load", "exec", "events", "logs", "fault", "heal", "record", "down"]
+                .map(String::from),
         );
     }
     let wrong = duress(Path::new(ROOT), &["run", "none.yaml", "--json"]);
@@ -158,6 +160,19 @@ fn every_command_says_what_the_schema_says() {
     let known = SCHEMA.0["$defs"]["made"]["properties"]["command"]["enum"].as_array().unwrap();
     let untried: Vec<&Value> = known.iter().filter(|name| !seen.iter().any(|seen| *name == seen)).collect();
     assert!(untried.is_empty(), "{untried:?}");
+}
+
+/// What a server says before it goes on.
+fn served(runs: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_duress"));
+    let mut server =
+        command.args(["serve", runs, "--listen", "127.0.0.1:0", "--json"]).stdout(Stdio::piped()).spawn().unwrap();
+    let said = serde_json::Deserializer::from_reader(server.stdout.take().unwrap()).into_iter::<Value>().next();
+    server.kill().unwrap();
+    server.wait().unwrap();
+    let said = said.unwrap().unwrap();
+    holds(&said);
+    said["command"].as_str().unwrap().into()
 }
 
 /// What is said by those that keep a cluster.
@@ -176,6 +191,7 @@ fn kept(folder: &Path) -> Vec<String> {
         "fault add pause n1",
         "fault ls",
         "heal --all",
+        "record",
         "down",
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_duress"));

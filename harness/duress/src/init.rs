@@ -7,7 +7,7 @@ use clap::Args;
 use duress_kit::Start;
 
 use crate::exit::Failure;
-use crate::{plugs, program};
+use crate::{out, plugs, program};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -27,6 +27,9 @@ pub(crate) struct InitArgs {
     /// Write over files that are there
     #[arg(long)]
     force: bool,
+    /// Say what was written as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// What the targets of this program have to begin from.
@@ -53,8 +56,13 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     for (name, text) in start.files {
         // Its comments say how to run it, from the directory that it has here.
         std::fs::write(path(name), text.replace(start.folder, "")).map_err(|e| failed(&path(name), e))?;
-        println!("wrote {}", path(name).display());
     }
+    let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
+    if args.json {
+        out::json("init", None, serde_json::json!({ "files": files }));
+        return Ok(ExitCode::SUCCESS);
+    }
+    files.iter().for_each(|file| println!("wrote {file}"));
     let scenario = path(start.files[0].0);
     let (name, file) = (program::name(), scenario.display());
     println!("\n{name} doctor {file}    proves each part of it alone\n{name} run {file}       runs it");

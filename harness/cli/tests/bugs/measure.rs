@@ -70,12 +70,11 @@ fn measure_how_soon_bugs_are_found() {
 }
 
 #[test]
-#[ignore = "takes some minutes, and is of what was found before"]
+#[ignore = "takes some minutes"]
 fn measure_how_small_findings_become() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
-        let Some(seed) = stored()["found"][name(row)]["seeds"][0].as_u64() else { continue };
-        let results = hunt(row.scenario, Some(row.bug), APART + seed - 1, 1, &["--shrink", "30s"]);
-        let Some(finding) = first(&results) else { continue };
+        let results = hunt(row.scenario, Some(row.bug), APART, MOST, &["--time", LONGEST, "--shrink", "30s"]);
+        let finding = first(&results).unwrap_or_else(|| panic!("{} is not found", name(row)));
         let entry = json!({
             "faults": finding["faults"],
             "nodes": finding["nodes"],

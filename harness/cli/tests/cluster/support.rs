@@ -74,7 +74,8 @@ pub(crate) fn eventually<T: std::fmt::Debug>(
             return seen;
         }
         assert!(Instant::now() < deadline, "still not so after {bound:?}; last seen: {seen:?}");
-        std::thread::yield_now();
+        // Clusters beside this one need the processor.
+        std::thread::park_timeout(Duration::from_millis(1));
     }
 }
 

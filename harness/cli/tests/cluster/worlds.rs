@@ -17,8 +17,11 @@ const BOUND: Duration = Duration::from_secs(180);
 /// What only a machine can do.
 const MACHINES: &str = "
 target: {kind: paxos, nodes: 3}
+hosts: {clocks: machine, memory_mb: 128}
 time: 12s
 faults:
+  - {at: 0s, lasts: 2s, clock-jump: {who: n3, by: -1h}}
+  - {at: 1s, lasts: 2s, clock-rate: {who: n3, by: 50050ppm, clocks: all}}
   - {at: 1s, lasts: 3s, suspend: n1}
   - {at: 5s, lasts: 2s, power-loss: n2}
 ";
@@ -58,14 +61,23 @@ fn said(output: Output) -> (Option<i32>, String) {
 }
 
 /// What has to hold in every world: the classic story breaks as it does here, and what is safe survives a fault of each
-/// sort, proven.
+/// sort, proven. Faults that are only claimed are found out, and a script does what it expects.
 fn holds(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     let out = tempfile::tempdir().unwrap();
-    let run = |args: &[&str]| {
-        let mut command = duress(&["run", "--world", world, "--out", out.path().to_str().unwrap()]);
-        command.args(args).args(hosts).envs(settings.iter().copied());
+    let there = |what: &str, args: &[&str], sabotage: &str| {
+        let mut command = duress(&[what, "--world", world, "--out", out.path().to_str().unwrap()]);
+        command.args(args).envs(settings.iter().copied()).env("DURESS_TEST_SABOTAGE", sabotage);
         said(finish(command, BOUND))
     };
+    let run = |args: &[&str]| there("run", &[args, hosts].concat(), "");
+    let (code, said) = there("conform", &["harness/cli/tests/conformance/primary-backup-serves.script"], "");
+    assert!(code == Some(0), "{world}: {code:?} {said}");
+    let claimed = "faults=[{at: 0s, lasts: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, lasts: 1s, pause: n1}, \
+                   {at: 0s, lasts: 1s, clock-jump: {who: n1, by: 1s}}, {at: 0s, lasts: 1s, read-only-disk: n1}]";
+    let args = ["--nodes", "1", "--time", "3s", "--rate", "50", "--set", claimed];
+    let (code, said) = there("run", &args, "partition,pause,clock-jump,read-only-disk");
+    assert!(said.starts_with(&format!("world {world}: can do all of this scenario (partition, ")), "{said}");
+    assert!(code == Some(2) && said.contains("4 of 4 faults not proven"), "{world}: {code:?} {said}");
     let (code, said) = run(&["examples/atc-split-brain.yaml"]);
     assert!(code == Some(1) && said.contains("split-brain"), "{world}: {code:?} {said}");
     let faults = "partition,suspend,clock-jump,power-loss,new-address";
@@ -152,7 +164,7 @@ fn virtual_machines_are_hosts_like_others() {
     }
     holds("vm", &[], &[]);
 
-    // They stand still and lose their power as a whole.
+    // They stand still and lose their power as a whole, and their kernels' clocks are wrong.
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("runs");
     let scenario = folder.path().join("machines.yaml");
@@ -160,9 +172,15 @@ fn virtual_machines_are_hosts_like_others() {
     let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", "vm", "--out"]);
     command.arg(&out);
     let (code, words) = said(finish(command, BOUND));
-    assert!(code == Some(0) && words.contains("2 faults proven and healed"), "{words}");
+    assert!(code == Some(0) && words.contains("4 faults proven and healed"), "{words}");
     let history = fs::read_to_string(out.join("machines/latest/history.jsonl")).unwrap();
     assert!(history.contains("the machine of n1 stands still") && history.contains("n2: its machine is off"));
+    assert!(!history.contains("(asked"), "no process has clocks of its own");
+    for (world, why) in [("vm", "(clock-freeze) need the clocks of a process"), ("local", "takes `--world vm`")] {
+        let command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--faults", "clock-freeze"]);
+        let (code, words) = said(finish(command, BOUND));
+        assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{words}");
+    }
 
     // With a disk of the user's, on which the programs are that it runs.
     let folder = tempfile::tempdir().unwrap();
@@ -189,7 +207,7 @@ fn prepare_ssh(folder: &Path, settings: &str) {
     let keys = format!("HostKey {}\nAuthorizedKeysFile {}\n", at("host"), at("user.pub"));
     fs::write(at("settings"), format!("{settings}\n{keys}StrictModes no\nPidFile none\nUsePAM no\n")).unwrap();
     let client = format!(
-        "#!/bin/sh\ncase $* in *agent*) echo $$ >>{}; esac\nexec ssh -F none -i {} -o UserKnownHostsFile={} -o StrictHostKeyChecking=accept-new \"$@\"\n",
+        "#!/bin/sh\ncase $* in *--lasting*) echo $$ >>{}; esac\nexec ssh -F none -i {} -o UserKnownHostsFile={} -o StrictHostKeyChecking=accept-new \"$@\"\n",
         at("numbers"),
         at("user"),
         at("known")
@@ -207,14 +225,32 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1"));
+    fs::create_dir(at("tmp")).unwrap();
+    prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
     // Only root has that folder, and only root's server wants it.
     let _ = fs::create_dir("/run/sshd");
     let sshd = if Path::new("/usr/sbin/sshd").exists() { "/usr/sbin/sshd" } else { "sshd" };
     let _server = server(Command::new(sshd).args(["-D", "-e", "-f", &at("settings")]), Path::new(&at("log")));
     eventually(Duration::from_secs(20), || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), |up| *up);
     let hosts = format!("hosts.ssh=['127.0.0.1:{port}']");
-    holds("ssh", &[("DURESS_SSH", &at("client"))], &["--set", &hosts]);
+    fs::write(at("hosts"), format!("# The only one.\n127.0.0.1:{port}\n")).unwrap();
+    holds("ssh", &[("DURESS_SSH", &at("client")), ("DURESS_HOSTS", &format!("@{}", at("hosts")))], &[]);
+    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    eventually(Duration::from_secs(20), left, Vec::is_empty);
+
+    // This program stays if it is asked to, and is not run from what somebody has put in its place.
+    let keeping = || {
+        let mut command = duress(&["run", "--world", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
+        command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
+        command.env("DURESS_SSH", at("client"));
+        said(finish(command, BOUND))
+    };
+    assert_eq!(keeping().0, Some(0));
+    let kept = eventually(Duration::from_secs(20), left, |left| left.len() == 1).remove(0);
+    fs::rename(&kept, at("foreign")).unwrap();
+    std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
+    let (code, words) = keeping();
+    assert!(code == Some(254) && words.contains("is no folder of this user"), "{words}");
 
     // A connection that breaks is made again, and nobody is the worse for it.
     fs::remove_file(at("numbers")).unwrap();
@@ -229,7 +265,7 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let numbers = fs::read_to_string(at("numbers")).unwrap();
     kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
     let (code, words) = run.join().unwrap();
-    assert!(code == Some(0) && logged("was gone for"), "{words}");
+    assert!(code == Some(0) && words.contains("was gone for"), "{words}");
 }
 
 #[test]

@@ -9,8 +9,9 @@ use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
@@ -60,6 +61,8 @@ pub(crate) struct Broker {
     over: Arc<AtomicBool>,
     /// Commands that have not ended.
     running: Arc<AtomicUsize>,
+    /// Removes the folder if this program is killed.
+    heir: Option<Child>,
 }
 
 static BROKER: Mutex<Weak<Broker>> = Mutex::new(Weak::new());
@@ -79,7 +82,12 @@ impl Broker {
         // It is this process's alone, and nobody else may have made it: that fails.
         DirBuilder::new().mode(0o700).create(&folder)?;
         let listener = UnixListener::bind(folder.join(SOCKET))?;
-        let broker = Arc::new(Broker { folder: folder.clone(), over: Arc::default(), running: Arc::default() });
+        let broker = Arc::new(Broker {
+            folder: folder.clone(),
+            over: Arc::default(),
+            running: Arc::default(),
+            heir: heir(&folder).ok(),
+        });
         let (over, running) = (broker.over.clone(), broker.running.clone());
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -110,7 +118,17 @@ impl Drop for Broker {
             thread::sleep(GLANCE);
         }
         let _ = fs::remove_dir_all(&self.folder);
+        // Waiting closes its input.
+        let _ = self.heir.as_mut().map(Child::wait);
     }
+}
+
+/// A process that removes a folder when its input ends, as that does with this program: the disks of machines are in it.
+/// Where there is none, the next broker [sweeps](sweep).
+fn heir(folder: &Path) -> io::Result<Child> {
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"read -r nothing; rm -rf -- "$0""#]).arg(folder).process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
 }
 
 const SOCKET: &str = "socket";

@@ -188,11 +188,12 @@ impl Leftover {
 /// Containers of ours whose controllers are gone. They end by themselves a few seconds after those, so there are some only
 /// if their engine was stopped meanwhile. Where no engine answers there are none.
 pub fn leftovers() -> Vec<Leftover> {
-    let format = format!("{{{{.ID}}}} {{{{.Label \"{LABEL}\"}}}}");
     let ours = format!("label={LABEL}");
-    let all = printed(Command::new(engine()).args(["ps", "--all", "--filter", &ours, "--format", &format]));
-    let known = |line: &str| {
-        let (container, controller) = line.split_once(' ')?;
+    let all = printed(Command::new(engine()).args(["ps", "--all", "--quiet", "--filter", &ours]));
+    // Engines disagree on how their lists show a label.
+    let format = format!("{{{{index .Config.Labels \"{LABEL}\"}}}}");
+    let known = |container: &str| {
+        let controller = printed(Command::new(engine()).args(["inspect", "--format", &format, container])).ok()?;
         let controller: Identity = controller.parse().ok()?;
         let over = controller.life().is_ok_and(|life| life == Life::Over);
         over.then(|| Leftover { container: container.into(), controller })

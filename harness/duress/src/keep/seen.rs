@@ -282,6 +282,9 @@ pub(crate) struct RecordArgs {
     /// Which cluster, by its name
     #[arg(long, short = 'c', value_name = "NAME")]
     cluster: Option<String>,
+    /// Print it inside a JSON object
+    #[arg(long)]
+    json: bool,
 }
 
 /// Prints a scenario that does what was done by hand.
@@ -310,7 +313,10 @@ pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     scenario.name = format!("{}-by-hand", scenario.name);
     scenario.time = Duration::from_secs(since(end).as_secs().max(1) + 1);
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
-    print!("{}", scenario.to_yaml());
+    match args.json {
+        true => crate::out::json("record", Some(&scenario), json!({ "yaml": scenario.to_yaml() })),
+        false => print!("{}", scenario.to_yaml()),
+    }
     Ok(ExitCode::SUCCESS)
 }
 

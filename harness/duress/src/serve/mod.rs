@@ -29,8 +29,8 @@ use self::retention::Limits;
 use self::store::{Search, Store};
 use crate::check::input::size;
 use crate::exit::Failure;
-use crate::options;
 use crate::signals::Signals;
+use crate::{options, out};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -57,6 +57,9 @@ pub(crate) struct ServeArgs {
     /// Keep at most so much, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     keep_size: Option<u64>,
+    /// Say where it listens as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// What every request is answered with.
@@ -98,7 +101,11 @@ pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
         let listener = tokio::net::TcpListener::bind(args.listen).await.map_err(failure)?;
         let address = listener.local_addr().map_err(failure)?;
         let token = if guarded { format!("/?token={secret}") } else { "/".into() };
-        println!("http://{address}{token} has the runs of {}; Ctrl-C ends it", args.directory.display());
+        let url = format!("http://{address}{token}");
+        match args.json {
+            true => out::json("serve", None, serde_json::json!({ "url": url })),
+            false => println!("{url} has the runs of {}; Ctrl-C ends it", args.directory.display()),
+        }
         tokio::spawn(keep(store, limits));
         let mut signals = Signals::listen().map_err(failure)?;
         tokio::select! {
@@ -118,7 +125,7 @@ async fn keep(store: Store, limits: Limits) {
         let store = store.clone();
         match tokio::task::spawn_blocking(move || limits.apply(&store)).await {
             Ok((0, _)) | Err(_) => {}
-            Ok((runs, bytes)) => println!("removed {runs} runs, {:.1} MiB", bytes as f64 / f64::from(1 << 20)),
+            Ok((runs, bytes)) => eprintln!("removed {runs} runs, {:.1} MiB", bytes as f64 / f64::from(1 << 20)),
         }
     }
 }

@@ -26,7 +26,7 @@ const OPERATIONS: usize = 15;
 
 impl Size {
     /// Whether it can be told in a few lines.
-    pub fn is_short(&self) -> bool {
+    pub(super) fn is_short(&self) -> bool {
         self.faults <= FAULTS && self.operations <= OPERATIONS
     }
 }

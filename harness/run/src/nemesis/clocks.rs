@@ -254,7 +254,7 @@ impl Measured<'_> {
                 format!("{} flips between {} and {}", self.name(), milliseconds(least), milliseconds(most))
             }
             None if ahead == 0 && ppm == 0.0 => format!("{} is true", self.name()),
-            None if ppm == 0.0 => format!("{} is {}", self.name(), off(ahead)),
+            None if ppm.abs() < 0.5 => format!("{} is {}", self.name(), off(ahead)),
             None => format!("{} is {} and {}", self.name(), off(ahead), runs(ppm)),
         };
         if asks {
