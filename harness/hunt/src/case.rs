@@ -166,7 +166,7 @@ impl<'a, G: Generator> Selected<'a, G> {
         Selected { inner, selection, begun: vec![0; slots], idle: vec![None; slots], done: None }
     }
 
-    /// Notes each operation there when it is over.
+    /// Notes each operation there.
     pub fn noting(self, done: &'a mut Vec<Done>) -> Selected<'a, G> {
         Selected { done: Some(done), ..self }
     }
@@ -200,20 +200,24 @@ impl<G: Generator> Generator for Selected<'_, G> {
             };
             let number = *begun;
             *begun += 1;
+            let at_once = Gap { until: now, ok: false };
             let of_a_key = |key| self.selection.without.contains(key);
             if !self.selection.skipped.contains(&(who.index, number)) && !op.key_text().is_some_and(of_a_key) {
+                if let Some(done) = &mut self.done {
+                    // It may never end: the node may panic at it.
+                    done.push(Done { which: (who.index, number), f: op.f.clone(), gap: at_once });
+                }
                 return Next::Op(op);
             }
             // Without a gap it is an operation that failed at once.
             let gap = self.selection.gaps.get(&(who.index, number)).copied();
-            self.idle[who.index] = Some((op, gap.unwrap_or(Gap { until: now, ok: false })));
+            self.idle[who.index] = Some((op, gap.unwrap_or(at_once)));
         }
     }
 
     fn completed(&mut self, who: Slot, completion: &Completion, now: Duration) {
-        if let (Some(done), Some(begun @ 1..)) = (&mut self.done, self.begun.get(who.index)) {
-            let gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
-            done.push(Done { which: (who.index, begun - 1), f: completion.op.f.clone(), gap });
+        if let Some(done) = self.done.as_mut().and_then(|all| all.iter_mut().rfind(|done| done.which.0 == who.index)) {
+            done.gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
         }
         self.inner.completed(who, completion, now);
     }

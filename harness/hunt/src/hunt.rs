@@ -24,7 +24,7 @@ pub trait Simulator: Send {
     /// Carries out a run and shows what happens in it, as it happens.
     fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun;
 
-    /// Carries out a run and tells its operations, in the order in which they ended.
+    /// Carries out a run and tells its operations, in the order in which they began.
     fn operations(&mut self, case: &Case) -> Vec<Done>;
 
     /// Takes a run's memory back.

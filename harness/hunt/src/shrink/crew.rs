@@ -45,7 +45,7 @@ impl Crew<'_> {
         simulator.simulate(case)
     }
 
-    /// The operations of a case's run, in the order in which they ended.
+    /// The operations of a case's run, in the order in which they began.
     pub(super) fn operations(&self, case: &Case) -> Vec<Done> {
         self.simulator().lock().unwrap_or_else(PoisonError::into_inner).operations(case)
     }
