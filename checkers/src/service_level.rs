@@ -74,7 +74,10 @@ impl Judge for ServiceLevel {
         }
         let sentences = found.iter().filter_map(|(seen, asked)| Some(format!("{}; {asked}.", seen.as_ref()?.0)));
         let summary = sentences.collect::<Vec<_>>().join(" ");
-        let mut report = if found.iter().flat_map(|(seen, _)| seen).any(|(_, kept)| !kept) {
+        let mut report = if !run.complete && !found.is_empty() {
+            // Whatever ended it, a host that was lost perhaps, may have been in the way before.
+            Report::unknown(self.name(), Class::Inconclusive, format!("Of a part of the run only. {summary}"))
+        } else if found.iter().flat_map(|(seen, _)| seen).any(|(_, kept)| !kept) {
             Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }
         } else if found.iter().any(|(seen, _)| seen.is_none()) {
             let why = "The main phase is too short, or nothing was counted in it, to tell what was asked for.";

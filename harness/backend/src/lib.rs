@@ -326,6 +326,14 @@ pub trait Site: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Whether all hosts are still there.
+    ///
+    /// # Errors
+    /// If one is [lost](ErrorKind::Lost) for good.
+    fn is_whole(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// What has happened to the hosts so far that nobody had asked for, in half a sentence each.
     fn mishaps(&self) -> Vec<String> {
         Vec::new()

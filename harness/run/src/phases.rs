@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use duress_backend::{Backend, HostSpec, Options};
+use duress_conductor::Wake;
 use duress_history::{EventKind, Header, Outcome, Phase, Time};
 use duress_workloads::{FinalOp, Generator, probe};
 use tokio::sync::{mpsc, watch};
@@ -88,10 +89,9 @@ async fn go(
     generator: Box<dyn Generator>,
     recorder: &Recorder,
     progress: Progress,
-    mut stop: Stop,
+    stop: Stop,
 ) -> Result<Ended, RunError> {
     let began = Instant::now();
-    let mut ended = Ended::default();
     let nodes = plan.course.nodes.iter().map(|name| HostSpec::node(name.as_str()));
     let hosts: Vec<_> = nodes.chain(plan.course.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
     let options = Options {
@@ -107,6 +107,43 @@ async fn go(
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
     tokio::spawn(clients.clone().listen(frames));
+    let deployed = Deployed { began, cluster: cluster.clone(), clients, woken };
+    tokio::select! {
+        biased;
+        // What the target does without a host that no fault has taken is not held against it.
+        lost = a_host_is_lost(&cluster) => Err(lost),
+        ended = phases(plan, backend, deployed, generator, recorder, progress, stop) => ended,
+    }
+}
+
+/// Waits for that, which may be never.
+async fn a_host_is_lost(cluster: &Cluster) -> RunError {
+    loop {
+        if let Err(lost) = cluster.site.is_whole() {
+            return lost.into();
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// A cluster whose processes have been started.
+struct Deployed {
+    began: Instant,
+    cluster: Arc<Cluster>,
+    clients: Arc<Clients>,
+    woken: mpsc::UnboundedReceiver<Wake>,
+}
+
+async fn phases(
+    plan: &mut Plan,
+    backend: &dyn Backend,
+    Deployed { began, cluster, clients, woken }: Deployed,
+    generator: Box<dyn Generator>,
+    recorder: &Recorder,
+    progress: Progress,
+    mut stop: Stop,
+) -> Result<Ended, RunError> {
+    let mut ended = Ended::default();
     let ready = async {
         for node in 0..plan.course.nodes.len() {
             cluster.wait_ready(node, plan.ready).await?;
@@ -213,6 +250,7 @@ async fn go(
     nemesis.end(follower).await;
     samples.abort();
     progress.phase(Phase::End);
+    cluster.site.is_whole()?;
     if whole {
         // A history without this was cut short, and is judged as such.
         recorder.record(EventKind::Phase { phase: Phase::End });

@@ -144,6 +144,16 @@ fn containers_are_hosts_like_others() {
     assert!(code == Some(0) && words.contains("faults proven and healed"), "{words}");
     assert!(words.contains("building the image quay.io/coreos/etcd"), "{words}");
 
+    // A host that is lost ends the run, and is not held against the target.
+    let mut command = duress(&["run", "--world", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
+    command.args(["--set", "limits.max_latency=1ms", "--out"]).arg(out.path()).env("DOCKER_HOST", &socket);
+    let run = std::thread::spawn(move || said(finish(command, BOUND)));
+    let history = || fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap_or_default();
+    eventually(Duration::from_secs(60), || history().contains("\"main\""), |serves| *serves);
+    assert!(docker(&["kill", &docker(&["ps", "--quiet"]).1]).0);
+    let (code, words) = run.join().unwrap();
+    assert!(code == Some(254) && words.contains("the host of n1 is lost") && !words.contains("INVALID"), "{words}");
+
     // Whatever becomes of the controller, nothing is left.
     let out = tempfile::tempdir().unwrap();
     let mut command = duress(&["run", "--world", "docker", "--time", "60s", "--out", out.path().to_str().unwrap()]);

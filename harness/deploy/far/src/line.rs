@@ -378,8 +378,13 @@ impl Line {
         self.wire.iter().for_each(Wire::cut);
     }
 
+    /// Whether the agent is there, or may still be found again.
+    pub(crate) fn is_there(&self) -> Result<(), Error> {
+        if lock(&self.calls).is_some() { Ok(()) } else { Err(self.lost()) }
+    }
+
     fn lost(&self) -> Error {
-        Error { kind: ErrorKind::Lost, words: format!("the agent of {} is gone", self.host) }
+        Error { kind: ErrorKind::Lost, words: format!("the host of {} is lost: its agent doesn't answer", self.host) }
     }
 
     /// Asks for something, and waits for the answer.

@@ -182,6 +182,10 @@ impl Site for Spread {
         self.here.captured()
     }
 
+    fn is_whole(&self) -> Result<(), Error> {
+        self.lines.all().try_for_each(|line| line.is_there())
+    }
+
     fn mishaps(&self) -> Vec<String> {
         self.lines.all().flat_map(|line| line.mishaps()).collect()
     }
