@@ -36,8 +36,8 @@ pub(crate) fn gaps(maps: &[Mapping], near: u64, length: u64, reach: u64) -> Vec<
     // better than right before one.
     let mut places = Vec::new();
     for (number, mapping) in maps.iter().enumerate() {
-        let next = maps.get(number + 1).map_or(mapping.end + 16 * length, |next| next.start);
-        if next.saturating_sub(mapping.end) >= 2 * length && mapping.end < 1 << 47 {
+        let next = maps.get(number + 1).map_or(mapping.end.saturating_add(16 * length), |next| next.start);
+        if next.saturating_sub(mapping.end) >= 2 * length {
             places.push(mapping.end);
             places.push(mapping.end + (next - mapping.end) / 2 / length * length);
         }
@@ -51,6 +51,15 @@ pub(crate) fn gaps(maps: &[Mapping], near: u64, length: u64, reach: u64) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Programs have 48 bits of addresses on aarch64, and 47 on x86-64, where a page of the kernel's is listed, too.
+    #[test]
+    fn there_is_room_at_any_height() {
+        let lines = "ffffb081b000-ffffb081c000 r-xp 00000000 00:00 0 [vdso]\n\
+                     ffffffffff600000-ffffffffff601000 --xp 00000000 00:00 0 [vsyscall]";
+        let maps: Vec<Mapping> = lines.lines().filter_map(parse).collect();
+        assert_eq!(gaps(&maps, maps[0].start, 0x2000, 1 << 27), [maps[0].end]);
+    }
 
     #[test]
     fn lines_are_parsed_and_gaps_found() {
