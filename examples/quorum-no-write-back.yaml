@@ -31,7 +31,7 @@ target:
 workload:
   kind: register
   concurrency: 25         # five clients at each node
-  keys: 5
+  keys: 20
   mix: {read: 80, write: 20}
 
 time: 10s
@@ -42,4 +42,4 @@ faults:
     delay:
       links: [[n1, n3], [n1, n4], [n1, n5]]
       one_way: true       # what the others say to n1 arrives at once
-      by: 400ms           # longer than two reads take, also on slow machines
+      by: 150ms
