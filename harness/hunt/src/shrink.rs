@@ -154,6 +154,10 @@ pub fn shrink(
     };
     shrinker.rough_pass();
     shrinker.operations();
+    if !shrinker.size().is_short() {
+        // Where much is left to chance, a small run is found sooner than this one is made small.
+        shrinker.look_again(case, again::IN_VAIN, began + time / 4);
+    }
     // What is long gets all the time there is, by turns.
     for _ in 0..TURNS {
         shrinker.shake(case);
@@ -161,9 +165,9 @@ pub fn shrink(
         if shrinker.over() || shrinker.size().is_short() {
             break;
         }
-        shrinker.look_again(case, 2);
+        shrinker.look_again(case, 2, began + time);
     }
-    shrinker.look_again(case, again::IN_VAIN);
+    shrinker.look_again(case, again::IN_VAIN, began + time);
     let complete = !shrinker.over();
     let run = shrinker.crew.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);

@@ -6,7 +6,7 @@
 //! each with a seed of its own and the faults at slightly other times; what is found is made smaller in
 //! turn, and kept if it is smaller than what was there.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use duress_fault::{Timed, Trigger};
 use duress_seed::Seed;
@@ -29,13 +29,13 @@ fn is_small(size: &Size) -> bool {
 }
 
 impl Shrinker<'_> {
-    /// Looks for smaller findings, round by round, until there is nothing to wish for, or `patience`
-    /// rounds in a row brought nothing. `original` is the case that was to be made smaller.
-    pub(super) fn look_again(&mut self, original: &Case, patience: u64) {
+    /// Looks for smaller findings, round by round, until there is nothing to wish for, `patience` rounds
+    /// in a row brought nothing, or it is `until`. `original` is the case that was to be made smaller.
+    pub(super) fn look_again(&mut self, original: &Case, patience: u64, until: Instant) {
         let mut size = self.size();
         let mut in_vain = 0;
         loop {
-            if is_small(&size) || in_vain == patience || self.over() {
+            if is_small(&size) || in_vain == patience || Instant::now() >= until {
                 return;
             }
             in_vain += 1;
