@@ -169,6 +169,7 @@ pub fn shrink(
     }
     shrinker.look_again(case, again::IN_VAIN, began + time);
     let complete = !shrinker.over();
+    shrinker.forget_hosts();
     let run = shrinker.crew.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);
     let Shrinker { best, crew, .. } = shrinker;

@@ -54,6 +54,14 @@ impl Shrinker<'_> {
         }
     }
 
+    /// Nothing is left to chance on the links of hosts that were left out: no file may name them.
+    pub(super) fn forget_hosts(&mut self) {
+        let hosts = [self.best.scenario.node_names(), self.best.scenario.client_names()].concat();
+        if let Chance::Only(links) = &mut self.best.chance {
+            links.retain(|(from, to), _| hosts.contains(from) && hosts.contains(to));
+        }
+    }
+
     /// Only the numbers that matter are kept, where the run is the same without the others; `run` is
     /// that of the best case.
     pub(super) fn forget_numbers(&mut self, run: &SimRun) {
