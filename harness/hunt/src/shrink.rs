@@ -154,8 +154,8 @@ pub fn shrink(
     };
     shrinker.rough_pass();
     shrinker.operations();
-    if !shrinker.size().is_short() {
-        // Where much is left to chance, a small run is found sooner than this one is made small.
+    if shrinker.best.schedule.len() > shake::FAULTS {
+        // Where many faults only happen to be needed, a small run is found sooner than this one is made small.
         shrinker.look_again(case, again::IN_VAIN, began + time / 4);
     }
     // What is long gets all the time there is, by turns.

@@ -21,7 +21,7 @@ const ASIDE: u64 = 6;
 /// So many rounds without a smaller finding end the search.
 const IN_VAIN: u64 = 60;
 /// The most faults and operations that still make a short story.
-const FAULTS: usize = 5;
+pub(super) const FAULTS: usize = 5;
 const OPERATIONS: usize = 15;
 
 impl Size {
