@@ -98,6 +98,10 @@ pub(super) struct Frontier<const N: usize> {
     interrupted: Option<usize>,
     /// It isn't known yet how the operations in progress will end.
     pub(super) growing: bool,
+    /// Pending operations are used only at returns that nothing else explains. That may miss an order.
+    pub(super) hasty: bool,
+    /// They are not being used at this return.
+    sparing: bool,
     /// Memory for [`Frontier::find_leading`].
     leading: Vec<u32>,
     pub(super) trail: Trail,
@@ -119,6 +123,8 @@ impl<const N: usize> Frontier<N> {
             between: Antichain::new(),
             interrupted: None,
             growing: false,
+            hasty: false,
+            sparing: false,
             leading: Vec::new(),
             trail: Trail::new(false),
         }
@@ -139,7 +145,7 @@ impl<const N: usize> Frontier<N> {
         self.next.release();
         self.between.clear();
         self.between.release();
-        (self.interrupted, self.growing) = (None, false);
+        (self.interrupted, self.growing, self.hasty) = (None, false, false);
         self.trail = Trail::new(certify);
     }
 
@@ -246,12 +252,21 @@ impl<const N: usize> Frontier<N> {
             self.free(slot);
             self.configurations.iter_mut().for_each(|c| c.done.clear(slot));
         } else {
+            if self.interrupted.is_none() {
+                self.sparing = self.hasty;
+            }
             self.expand(slot, now, meter)?;
+            if std::mem::take(&mut self.sparing) && self.next.get(0).is_none() {
+                self.expand(slot, now, meter)?;
+            }
+            self.free(slot);
+            self.next.take_into(&mut self.configurations);
         }
         self.trail.compact(&mut self.configurations);
         Ok(())
     }
 
+    /// Gathers in `next` what the configurations can come to by this return.
     fn expand(&mut self, slot: usize, now: u32, meter: &mut Meter) -> Result<(), Limit> {
         let mut at = self.interrupted.take().unwrap_or_else(|| {
             for at in 0..self.configurations.len() {
@@ -276,8 +291,6 @@ impl<const N: usize> Frontier<N> {
             at += 1;
         }
         self.between.clear();
-        self.free(slot);
-        self.next.take_into(&mut self.configurations);
         Ok(())
     }
 
@@ -340,7 +353,14 @@ impl<const N: usize> Frontier<N> {
             }
         }
         let mut leading = std::mem::take(&mut self.leading);
-        self.find_leading(from, &mut leading);
+        // What is pending is only of use to somebody who has yet to see something.
+        let pending = !self.sparing
+            && !self.pending.is_empty()
+            && !self.kinds.reads.or(self.kinds.cas).without(from.done).is_empty();
+        leading.clear();
+        if pending {
+            self.find_leading(from, &mut leading);
+        }
         for slot in self.kinds.writes.without(from.done).slots() {
             let Slot { op, action, before, .. } = self.slots[slot];
             let Action::Write(to) = action else { continue };
@@ -352,7 +372,7 @@ impl<const N: usize> Frontier<N> {
                 self.step(new, to, Step::Operation(op), last, now);
             }
         }
-        if !self.pending.is_empty() {
+        if pending {
             self.follow_pending(from, last, now, &leading);
         }
         self.leading = leading;
@@ -418,8 +438,7 @@ impl<const N: usize> Frontier<N> {
     /// Finds the values from which pending cas lead to one that is wanted.
     #[inline]
     fn find_leading(&self, configuration: &Configuration<N>, leading: &mut Vec<u32>) {
-        leading.clear();
-        let mut more = !self.pending.is_empty();
+        let mut more = true;
         while std::mem::take(&mut more) {
             for (class, known) in self.pending.classes.iter().enumerate() {
                 if let Some(Action::Cas { from, to }) = known.map(|class| class.action)
@@ -434,9 +453,15 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
+    /// Whether nearly all that is kept of pending operations is of configurations that are gone.
+    #[inline]
+    pub(super) fn is_littered(&self) -> bool {
+        self.pending.multisets() > 1024 + 16 * self.configurations.len()
+    }
+
     /// Forgets pending operations that can't be of use from `now` on. When the next one can't.
     pub(super) fn expire(&mut self, now: u32) -> u32 {
-        if self.pending.expire(now) || self.pending.bytes() > 1 << 20 {
+        if self.pending.expire(now) || self.pending.bytes() > 1 << 20 || self.is_littered() {
             let old = self.pending.renew();
             for at in 0..self.configurations.len() {
                 let mut moved = self.configurations[at];

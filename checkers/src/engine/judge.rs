@@ -15,6 +15,8 @@ use crate::wgl::{self, Outcome};
 /// many. After so many looks at the clock, some milliseconds, the search in depth may try: where there is an order it
 /// often finds one soon.
 const PATIENCE: u32 = 40;
+/// To be long is not to be hard: one more look for so many operations.
+const OPERATIONS_PER_LOOK: usize = 16;
 /// That one gives way again after so many bytes.
 const FIRST_TRY: usize = 16 << 20;
 
@@ -75,7 +77,8 @@ impl Judge {
             return (Outcome::Linearizable { order }, Method::Zones);
         }
         // Who asks for an order gets that of one method, however often the search was continued.
-        meter.give_way_after(if problem.pending && !*certify { PATIENCE } else { 0 });
+        let patience = PATIENCE + (problem.ops.len() / OPERATIONS_PER_LOOK) as u32;
+        meter.give_way_after(if problem.pending && !*certify { patience } else { 0 });
         let forward = search.run(problem, meter, *certify);
         let gave_way = !meter.stayed();
         if let Some(outcome) = forward.filter(|_| !gave_way) {

@@ -15,11 +15,27 @@ pub(super) struct Class {
     pub(super) until: u32,
 }
 
+/// How it is kept track of which pending operations were used. Most configurations of a search that gets out of hand
+/// differ in nothing else, and it seldom matters: so the answer is first bounded from both sides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Accounting {
+    /// Of configurations that are alike otherwise only one is kept, which has used fewest. As far as this gets there
+    /// is an order.
+    Thrifty,
+    /// Nothing is ever used up. Where this gets stuck there is no order.
+    Generous,
+    /// As it is.
+    Exact,
+}
+
 /// The classes that can still be of use, and the multisets of used ones, numbered; 0 is empty.
 pub(super) struct Pending {
     pub(super) classes: Vec<Option<Class>>,
+    pub(super) accounting: Accounting,
     /// A row of counts, one for each class, for each multiset.
     rows: Vec<u16>,
+    /// The sum of each row.
+    sums: Vec<u32>,
     /// The length of a row.
     width: usize,
     /// For each multiset and class the multiset with one more, if it came up before.
@@ -36,7 +52,9 @@ impl Pending {
     pub(super) fn new() -> Pending {
         let mut pending = Pending {
             classes: Vec::new(),
+            accounting: Accounting::Exact,
             rows: Vec::new(),
+            sums: Vec::new(),
             width: 0,
             more: Vec::new(),
             table: Vec::new(),
@@ -55,7 +73,13 @@ impl Pending {
 
     /// Estimated bytes in use.
     pub(super) fn bytes(&self) -> usize {
-        self.rows.len() * 4 + self.more.len() * 8 + self.table.len() * 4
+        self.rows.len() * 4 + (self.more.len() + self.sums.len()) * 8 + self.table.len() * 4
+    }
+
+    /// How many multisets have come up.
+    #[inline]
+    pub(super) fn multisets(&self) -> usize {
+        self.sums.len()
     }
 
     /// Whether there are any classes.
@@ -96,6 +120,9 @@ impl Pending {
     /// `used` and one more of a class.
     #[inline]
     pub(super) fn with(&mut self, used: u32, class: usize) -> u32 {
+        if self.accounting == Accounting::Generous {
+            return used;
+        }
         let place = used as usize * self.width + class;
         if self.more[place] == NONE {
             let from = used as usize * self.width;
@@ -107,9 +134,12 @@ impl Pending {
         self.more[place]
     }
 
-    /// Whether `a` has no more than `b` of any class.
+    /// Whether `a` has no more than `b` of any class, or counts as if it had.
     #[inline]
     pub(super) fn no_more(&self, a: u32, b: u32) -> bool {
+        if self.accounting == Accounting::Thrifty {
+            return self.sums[a as usize] <= self.sums[b as usize];
+        }
         // All counts are compared, so that the processor can do it at once.
         let more = || self.row(a).iter().zip(self.row(b)).fold(false, |more, (a, b)| more | (a > b));
         a == b || a == 0 || !more()
@@ -167,6 +197,8 @@ impl Pending {
         self.width = width;
         self.rows.clear();
         self.rows.shrink_to(1 << 14);
+        self.sums.clear();
+        self.sums.shrink_to(1 << 12);
         self.more.clear();
         self.more.shrink_to(1 << 14);
         self.table.clear();
@@ -189,6 +221,7 @@ impl Pending {
             at = (at + 1) & (self.table.len() - 1);
         }
         self.table[at] = last as u32;
+        self.sums.push(self.row(last as u32).iter().map(|count| u32::from(*count)).sum());
         self.more.resize(self.rows.len(), NONE);
         if last * 2 > self.table.len() {
             let mut table = vec![NONE; self.table.len() * 2];

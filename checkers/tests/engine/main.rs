@@ -371,3 +371,12 @@ fn the_verifier_refuses_what_is_no_order() {
     assert_eq!(verify(&history, 0, &[1, 0]), Err(Flaw::Result(1)));
     assert_eq!(verify(&history, 0, &[2, 0, 1]), Err(Flaw::Late(0)));
 }
+
+/// Who keeps every way in which these may have happened doesn't get far.
+#[test]
+fn a_long_history_with_many_timeouts_needs_little_memory() {
+    let options = Options { operations: 30_000, clients: 10, indeterminate: 0.1, ..Options::default() };
+    let budget = Budget { memory_bytes: 4 << 20, ..Budget::default() };
+    let answer = engine::check(&registers(Seed(1), &options).history, &budget, false).remove(0);
+    assert_eq!(answer.outcome, Outcome::Linearizable { order: Vec::new() });
+}
