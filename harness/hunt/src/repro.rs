@@ -467,6 +467,12 @@ fn write_timed(timed: &Timed) -> TimedRow {
     TimedRow { number: timed.number, at: Span(timed.at), lasts: Span(timed.lasts), fault, when }
 }
 
+/// Whether a case's faults would be read back from its file: they may speak of hosts that it has no more.
+pub(crate) fn has_possible_faults(case: &Case) -> bool {
+    let hosts = case.scenario.node_names().into_iter().chain(case.scenario.client_names()).collect();
+    case.schedule.iter().all(|timed| read_timed(&write_timed(timed), &hosts, &case.scenario).is_ok())
+}
+
 /// What a row's names are checked against.
 struct Reader<'a> {
     hosts: &'a BTreeSet<Host>,

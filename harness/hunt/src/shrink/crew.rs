@@ -7,6 +7,7 @@ use duress_checkers::Judge;
 use duress_sim::SimRun;
 use rayon::prelude::*;
 
+use crate::repro::has_possible_faults;
 use crate::{BUDGET, Case, Done, MakeSimulator, Property, Simulator, Violation, judge, target_checkers};
 
 pub(super) struct Crew<'a> {
@@ -65,12 +66,13 @@ impl Crew<'_> {
         violations.into_iter().find(|violation| violation.property == *self.property)
     }
 
+    /// Whether a case violates the property, and can be kept.
     pub(super) fn violates(&self, case: &Case) -> bool {
         self.tried.fetch_add(1, Ordering::Relaxed);
         let run = self.simulate(case);
         let violates = self.violation(&run).is_some();
         self.recycle(run);
-        violates
+        violates && has_possible_faults(case)
     }
 
     /// The first of these that violates the property: the same one, however many threads there are.

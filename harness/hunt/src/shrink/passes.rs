@@ -147,6 +147,8 @@ impl Shrinker<'_> {
         self.take_first(&mut (1..base.scenario.clients).map(|clients| {
             let mut candidate = base.clone();
             candidate.scenario.clients = clients;
+            let hosts = [candidate.scenario.node_names(), candidate.scenario.client_names()].concat();
+            candidate.schedule.retain_mut(|timed| parts::keep_hosts(timed, |host| hosts.contains(host)));
             candidate
         }));
         let base = self.best.clone();

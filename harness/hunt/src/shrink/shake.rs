@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use duress_fault::Timed;
+use duress_fault::{Fault, LinkHarm, Timed};
 use duress_seed::Seed;
 
 use super::operations::leave_out;
@@ -68,6 +68,9 @@ impl Shrinker<'_> {
             let (mut case, seed) = (base.clone(), |part| Seed(step.decide(&[number, part]).bits()));
             change(&mut case, seed(0));
             (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
+            if number % 2 == 1 {
+                other_delays(&mut case, seed(4));
+            }
             case.schedule.sort_by_key(|timed| (timed.at, timed.number));
             case
         });
@@ -119,4 +122,18 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
     let end = case.schedule.iter().map(Timed::end).max().unwrap_or_default();
     let end = Duration::from_millis(end.as_millis() as u64 + 1);
     case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
+}
+
+/// Makes delays a little longer or shorter, none longer than the longest: fewer steps may lead as far.
+fn other_delays(case: &mut Case, seed: Seed) {
+    let delays = case.schedule.iter_mut().filter_map(|timed| match &mut timed.fault {
+        Fault::Links { harm: LinkHarm::Delay { by, .. }, .. } => Some(by),
+        _ => None,
+    });
+    let delays: Vec<&mut Duration> = delays.collect();
+    let longest = delays.iter().map(|by| **by).max().unwrap_or_default();
+    for (by, key) in delays.into_iter().zip(0..) {
+        let millis = by.as_secs_f64() * 1e3 * seed.decide(&[key]).log_uniform(0.7, 1.4);
+        *by = Duration::from_millis(millis.ceil() as u64).min(longest);
+    }
 }
