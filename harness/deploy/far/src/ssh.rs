@@ -49,7 +49,10 @@ fn named(places: &Places) -> Result<Vec<String>, String> {
     }
     let mut said = setting(HOSTS).unwrap_or_default();
     if let Some(file) = said.strip_prefix('@') {
-        said = std::fs::read_to_string(file).map_err(|e| format!("can't read {file}, which {HOSTS} names: {e}"))?;
+        // It may be a pipe, or be changed while nodes are placed.
+        static TEXT: std::sync::OnceLock<Result<String, String>> = std::sync::OnceLock::new();
+        let read = || std::fs::read_to_string(file).map_err(|e| format!("can't read {file}, which {HOSTS} names: {e}"));
+        said = TEXT.get_or_init(read).clone()?;
     }
     let lines = said.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
     Ok(lines.flat_map(|line| line.split(',')).flat_map(str::split_whitespace).map(str::to_owned).collect())

@@ -15,12 +15,17 @@ use crate::world::{fed, printed};
 /// Tells the host's processor, a place for programs, and the copies there; removes those unused for a week.
 const LOOK: &str = include_str!("look.sh");
 
-/// What is done once for each key, by whoever comes first, while others wait.
+/// What is done once for each key, by whoever comes first, while others wait. Those who waited share a failure; who comes
+/// later tries again.
 type Once<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
 
-fn once<K: Ord, T: Clone>(all: &Once<K, T>, key: K, make: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    let one = lock(all).entry(key).or_default().clone();
-    one.get_or_init(make).clone()
+fn once<K: Ord + Clone, T: Clone>(
+    all: &Once<K, T>,
+    key: K,
+    make: impl FnOnce() -> Result<T, String>,
+) -> Result<T, String> {
+    let one = lock(all).entry(key.clone()).or_default().clone();
+    one.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
 }
 
 /// Sees to it that the program is on a host, for one run or for all, and says in which folder.
@@ -68,4 +73,17 @@ fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String>
     printed(client(destination).arg(format!("rm -rf {folder}")))?;
     let there = there.lines().last().unwrap_or_default();
     Err(format!("this is version {version}, and its copy says {there:?}; `cargo xtask dist` makes one that fits"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_failed_is_tried_again_and_nothing_else() {
+        let all = Once::default();
+        assert!(once(&all, "host", || Err("it is down".into())).is_err());
+        assert_eq!(once(&all, "host", || Ok(1)), Ok(1));
+        assert_eq!(once(&all, "host", || Ok(2)), Ok(1));
+    }
 }
