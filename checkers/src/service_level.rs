@@ -20,13 +20,8 @@ pub struct ServiceLevel {
     pub max_messages: Option<f64>,
 }
 
-const AVAILABLE: Opt = Opt::number(
-    "min_available",
-    0.0..=100.0,
-    99.0,
-    "The least share of the time, in percent; 99 if nothing is asked for.",
-)
-.unset();
+const AVAILABLE: Opt =
+    Opt::percent("min_available", 99.0, "The least share of the time, in percent; 99 if nothing is asked for.").unset();
 const LATENCY: Opt =
     Opt::millis("max_latency", 1..=3_600_000, 1_000, "The longest that an operation may take that succeeds.").unset();
 const MESSAGES: Opt =

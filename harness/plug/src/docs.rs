@@ -82,6 +82,7 @@ pub fn all(options: &[Opt]) -> Vec<(String, &Opt)> {
 pub fn possible(kind: &Kind) -> String {
     match kind {
         Kind::Integer { least, most } => format!("{least} to {most}"),
+        Kind::Percent => "0% to 100%".into(),
         Kind::Number { least, most } => format!("a number, {least} to {most}"),
         Kind::Duration { least, most } => format!("{} to {}", duration::format(*least), duration::format(*most)),
         Kind::Flag => "`true` or `false`".into(),

@@ -45,6 +45,8 @@ pub enum Kind {
         /// At most this.
         most: f64,
     },
+    /// A number from 0 to 100, with or without `%`.
+    Percent,
     /// A duration.
     Duration {
         /// At least this.
@@ -153,6 +155,11 @@ impl Opt {
     pub const fn number(name: &'static str, bounds: RangeInclusive<f64>, usual: f64, doc: &'static str) -> Opt {
         let kind = Kind::Number { least: *bounds.start(), most: *bounds.end() };
         Opt::new(name, kind, Usual::Number(usual), doc)
+    }
+
+    /// A share, in percent.
+    pub const fn percent(name: &'static str, usual: f64, doc: &'static str) -> Opt {
+        Opt::new(name, Kind::Percent, Usual::Number(usual), doc)
     }
 
     /// A duration within bounds, all in milliseconds.
@@ -311,6 +318,7 @@ impl Opt {
         match (&self.kind, value) {
             (_, Value::Nothing) => self.optional,
             (Kind::Integer { least, most }, Value::Integer(number)) => (least..=most).contains(&number),
+            (Kind::Percent, Value::Number(number)) => (0.0..=100.0).contains(number),
             (Kind::Number { least, most }, Value::Number(number)) => (least..=most).contains(&number),
             (Kind::Duration { least, most }, Value::Duration(time)) => (least..=most).contains(&time),
             (Kind::Flag, Value::Flag(_)) | (Kind::Bug, Value::Name(_)) => true,

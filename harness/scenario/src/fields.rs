@@ -61,6 +61,14 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// A number from 0 to 100, with or without `%`.
+    pub(crate) fn percent(&self) -> Result<f64, Problem> {
+        let wanted = "a share from 0% to 100%";
+        let text = self.plain(wanted)?;
+        let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse().ok();
+        number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(wanted))
+    }
+
     /// `true` or `false`.
     pub(crate) fn flag(&self) -> Result<bool, Problem> {
         match self.plain("true or false")? {

@@ -71,6 +71,7 @@ impl Reader<'_> {
     fn value(&self, option: &Opt, field: &Field<'_>) -> Result<Value, Problem> {
         Ok(match option.kind {
             Kind::Integer { least, most } => Value::Integer(field.integer(least..=most)?),
+            Kind::Percent => Value::Number(field.percent()?),
             Kind::Number { least, most } => Value::Number(field.number(least..=most)?),
             Kind::Duration { least, most } => Value::Duration(field.duration(least..=most)?),
             Kind::Flag => Value::Flag(field.flag()?),

@@ -72,9 +72,8 @@ pub struct Limits {
 /// What can be said of limits. All that reads, writes and documents them goes by this.
 pub(crate) static LIMITS: &[Opt] = &[
     Opt::integer("min_ok", 0..=MAX_EVENTS, 10, "With fewer operations that succeeded, the verdict is unknown."),
-    Opt::number(
+    Opt::percent(
         "min_available",
-        0.0..=100.0,
         0.0,
         "For how much of the main phase the target must serve, in percent: below that the run is invalid. Nothing is asked for if empty.",
     )
