@@ -167,7 +167,7 @@ fn draw(svg: &mut String, arrow: &Arrow, x: &dyn Fn(usize) -> f64, scale: &Scale
         Some(_) => (half_way, y1 + 8.0, "message", ""),
         None => (half_way, y1 + 8.0, "message lost", ""),
     };
-    let took = arrow.received.map_or("never arrives".into(), |at| format!("arrives {at:.6}"));
+    let took = arrow.received.map_or("is not seen to arrive".into(), |at| format!("arrives {at:.6}"));
     // Where all messages are of one type, a field `say` has what tells them apart.
     let what = arrow.text.split_once("say: ").map_or(&*arrow.text, |(_, what)| what);
     let label = short(what.split(['{', '(', ',', ' ']).next().unwrap_or_default(), 22);

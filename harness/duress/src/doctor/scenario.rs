@@ -148,13 +148,15 @@ fn starts(tried: &Tried) -> Check {
         (failed, _) => {
             let why = failed.clone().unwrap_or_else(|| "the run did not end".into());
             let logs = tried.directory.path().display();
-            Err(Lack::new(
-                why,
-                format!(
+            let nodes = std::fs::read_dir(tried.directory.path().join("nodes")).into_iter().flatten();
+            let advice = match nodes.flatten().any(|node| node.path().join("log").exists()) {
+                true => format!(
                     "Does a node listen on its own address, and not on 127.0.0.1 alone? What the nodes said is in \
-                 {logs}/nodes, what the clients said in {logs}/clients"
+                     {logs}/nodes, what the clients said in {logs}/clients"
                 ),
-            ))
+                false => format!("No node was started. How far it got is in {logs}"),
+            };
+            Err(Lack::new(why, advice))
         }
     };
     Check::needed("nodes start and answer", "everything", result)
