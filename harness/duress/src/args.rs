@@ -17,7 +17,7 @@ Examples:
 Without SCENARIO the run is made from the options; with it, the options change it. --set takes any
 key of a scenario file, by its dotted path. Everything is kept in duress-runs/<scenario>/<time>/.";
 
-/// What is run: a scenario file, or options, or both.
+// What is run: a scenario file, or options, or both.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ScenarioArgs {
     /// A scenario file; without one the scenario is made from the options
@@ -92,7 +92,7 @@ pub(crate) struct RunArgs {
     pub(crate) reports: ReportArgs,
 }
 
-/// What to write of what came of it.
+// What to write of what came of it.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Reports")]
 pub(crate) struct ReportArgs {

@@ -36,7 +36,8 @@ pub(crate) enum Colour {
 fn command() -> clap::Command {
     let command =
         Cli::command().name(program::name()).bin_name(program::name()).version(crate::version().leak() as &'static str);
-    flowing(command).mut_subcommands(|command| flowing(command).mut_args(takes_negative_numbers))
+    // What is wrong with a negative number is better said by whoever takes it than by who looks for an option `-1`.
+    flowing(command).mut_subcommands(|command| flowing(command).allow_negative_numbers(true))
 }
 
 /// Has the paragraphs after a command's options fill the lines of any terminal: in the source they have lines of their own.
@@ -51,12 +52,6 @@ fn flowing(command: clap::Command) -> clap::Command {
         before = line;
     }
     command.after_help(flowing.trim_start().to_owned())
-}
-
-/// What is wrong with a negative number is better said by whoever takes it than by who looks for an option `-1`.
-fn takes_negative_numbers(arg: clap::Arg) -> clap::Arg {
-    let takes = arg.get_action().takes_values();
-    if takes { arg.allow_negative_numbers(true) } else { arg }
 }
 
 /// Prints what a shell needs to complete it.
@@ -96,7 +91,10 @@ Examples:
 Exit codes: 0 valid, 1 invalid, 2 unknown (nothing that was cut short is valid), 254 the harness or the
 infrastructure failed, 255 usage or configuration error.";
 
+// Only the options of the command that is called are built: those of all took longer than the rest of a start. So what
+// derives `Args` has no documenting comment, which would take the place of the one here.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 pub(crate) enum Command {
     /// Deploy a cluster, hurt it, and judge what it did
     #[command(after_help = RUN_EXAMPLES)]

@@ -24,7 +24,7 @@ use crate::rundir::RunDir;
 use crate::signals::Signals;
 use crate::{assemble, backends, conform, onlooker, options};
 
-/// For the harness inside its sandbox.
+// For the harness inside its sandbox.
 #[derive(Debug, Args)]
 pub(crate) struct InsideArgs {
     /// The run directory, with its scenario.yaml

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use crate::exit::Failure;
 use crate::{doctor, plugs};
 
-/// For processes that only `duress` itself starts.
+// For processes that only `duress` itself starts.
 #[derive(Debug, Args)]
 pub(crate) struct InternalArgs {
     /// The configuration, as JSON
@@ -26,7 +26,7 @@ pub(crate) struct InternalArgs {
     pub(crate) control_fd: Option<i32>,
 }
 
-/// For the agent, which its controller starts.
+// For the agent, which its controller starts.
 #[derive(Debug, Args)]
 pub(crate) struct AgentArgs {
     /// Where it keeps what is the run's; named only in the process that works

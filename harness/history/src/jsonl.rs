@@ -1,4 +1,7 @@
 //! The stored form: one event per line, as JSON.
+//!
+//! What takes the time here isn't generic: that would be compiled where it is called, and the command line's crate isn't
+//! optimised.
 
 use std::io::{self, BufRead, Write};
 
@@ -43,13 +46,26 @@ pub struct Stored {
 }
 
 /// Writes one event as one line.
-pub fn write(event: &Event, to: &mut (impl Write + ?Sized)) -> io::Result<()> {
+pub fn write(event: &Event, to: &mut Vec<u8>) -> io::Result<()> {
     serde_json::to_writer(&mut *to, event)?;
     to.write_all(b"\n")
 }
 
+/// The event of one line.
+pub fn event(line: &[u8]) -> serde_json::Result<Event> {
+    match std::str::from_utf8(line) {
+        // Then no text in it has to be checked again.
+        Ok(text) => serde_json::from_str(text),
+        Err(error) => Err(serde::de::Error::custom(error)),
+    }
+}
+
 /// Reads a history to its last complete line. Blank lines are passed over.
 pub fn read(mut from: impl BufRead) -> Result<Stored, ReadError> {
+    read_lines(&mut from)
+}
+
+fn read_lines(mut from: &mut dyn BufRead) -> Result<Stored, ReadError> {
     let mut events = Vec::new();
     let mut buffer = Vec::new();
     let mut line = 0;
@@ -70,11 +86,8 @@ pub fn read(mut from: impl BufRead) -> Result<Stored, ReadError> {
         if buffer.iter().all(u8::is_ascii_whitespace) {
             continue;
         }
-        let event: Event = serde_json::from_slice(&buffer).map_err(|e| ReadError::Line {
-            line,
-            column: e.column().max(1),
-            reason: message(&e),
-        })?;
+        let event =
+            event(&buffer).map_err(|e| ReadError::Line { line, column: e.column().max(1), reason: message(&e) })?;
         if let EventKind::Header(header) = &event.kind
             && header.version > Header::VERSION
         {

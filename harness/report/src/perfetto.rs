@@ -11,7 +11,7 @@ const CLIENTS: u32 = 1;
 const FAULTS: u32 = 2;
 
 /// Writes every operation and every fault of a run.
-pub fn write(run: &Run<'_>, to: &mut impl Write) -> io::Result<()> {
+pub fn write(run: &Run<'_>, to: &mut dyn Write) -> io::Result<()> {
     let micros = |time: Time| time.0 as f64 / 1e3;
     to.write_all(b"{\"displayTimeUnit\":\"ms\",\"traceEvents\":[\n")?;
     let name =

@@ -15,7 +15,7 @@ use duress_history::formats::{
 use crate::exit::Failure;
 use crate::rundir::RunDir;
 
-/// How a history is to be read.
+// How a history is to be read.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Reading {
     /// How it is written: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv,
@@ -250,8 +250,8 @@ impl Input {
 
     /// Reads the operations on some keys of a plain history once more, if it is there again.
     pub(crate) fn read_part(&self, reading: &Reading, plain: &Plain, keys: &[u32]) -> Option<Part> {
-        let again = self.is_there_again().then(|| self.open().ok())??;
-        plain::on_keys(again.from, &reading.options(), plain, keys)
+        let mut again = self.is_there_again().then(|| self.open().ok())??;
+        plain::on_keys(&mut again.from, &reading.options(), plain, keys)
     }
 
     fn open(&self) -> Result<Opened<Box<dyn Read>>, Failure> {

@@ -18,7 +18,7 @@ use super::known::Wanted;
 use crate::exit::Failure;
 use crate::options;
 
-/// Who asks, and whom.
+// Who asks, and whom.
 #[derive(Debug, Args)]
 pub(crate) struct Asked {
     #[command(flatten)]

@@ -53,7 +53,7 @@ pub(crate) struct AddArgs {
     how: How,
 }
 
-/// For how long, and on which cluster.
+// For how long, and on which cluster.
 #[derive(Debug, Args)]
 pub(crate) struct How {
     /// It is healed after this
@@ -249,7 +249,7 @@ fn recovery(kept: &Kept) -> Result<String, Failure> {
     }
 }
 
-/// One host, and how.
+// One host, and how.
 #[derive(Debug, Args)]
 pub(crate) struct Hit {
     /// Hosts, such as n1 or n1,n2, or a selector such as primary
@@ -266,7 +266,7 @@ pub(crate) fn hit(kind: Kind, args: &Hit) -> Result<ExitCode, Failure> {
     harm(&json!({ kind.name(): who }), &args.how)
 }
 
-/// Who leaves, and which cluster.
+// Who leaves, and which cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Leave {
     /// Which node
@@ -282,7 +282,7 @@ pub(crate) fn leave(args: &Leave) -> Result<ExitCode, Failure> {
     harm(&json!({ Kind::Crash.name(): args.node }), &how)
 }
 
-/// A host, and on which cluster.
+// A host, and on which cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Help {
     /// Which

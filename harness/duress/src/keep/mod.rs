@@ -25,7 +25,7 @@ use self::known::Kept;
 use crate::exit::Failure;
 use crate::out;
 
-/// Which cluster is meant, and how it is told.
+// Which cluster is meant, and how it is told.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Which {
     /// Which cluster, by its name [default: $DURESS_CONTEXT, else what `context use` chose, else the only one]
@@ -35,7 +35,7 @@ pub(crate) struct Which {
     pub(crate) form: Form,
 }
 
-/// How something is told.
+// How something is told.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Form {
     /// How to print it

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_fault::Timed;
-use duress_history::{Event, EventKind, Phase, Stage, Time};
+use duress_history::{EventKind, Phase, Stage, Time, jsonl};
 use duress_run::{Look, NodeLook};
 use duress_scenario::Faults;
 use serde::Deserialize;
@@ -140,7 +140,7 @@ fn told(name: &str, look: &Look, violated: bool, rate: Option<f64>, wide: bool) 
     text
 }
 
-/// Which run, and whether to go on.
+// Which run, and whether to go on.
 #[derive(Debug, Args)]
 pub(crate) struct EventsArgs {
     /// Go on as more happens; Ctrl-C ends it
@@ -156,7 +156,7 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
     loop {
         let mut text = Vec::new();
         tail.read_on(&mut text)?;
-        let events = text.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Event>(line).ok());
+        let events = text.split(|byte| *byte == b'\n').filter_map(|line| jsonl::event(line).ok());
         let told: Vec<_> = events.filter_map(|event| Some((words(&event.kind)?, event))).collect();
         if !told.is_empty() {
             let events: Vec<_> = told.iter().map(|(_, event)| event).collect();
@@ -329,7 +329,7 @@ fn times(history: &Path) -> Result<(Times, Time, Time), Failure> {
     file.seek(SeekFrom::Start(0)).map_err(failed)?;
     let (mut times, mut begun, mut end) = (Times::new(), Time(0), Time(0));
     for line in BufReader::new(file).split(b'\n') {
-        let Ok(event) = serde_json::from_slice::<Event>(&line.map_err(failed)?) else { continue };
+        let Ok(event) = jsonl::event(&line.map_err(failed)?) else { continue };
         match event.kind {
             EventKind::Fault(fault) if fault.stage == Stage::Start => {
                 times.entry(fault.fault).or_insert((event.time, None));

@@ -77,7 +77,7 @@ fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
     }
 }
 
-/// For whoever keeps a cluster in the background.
+// For whoever keeps a cluster in the background.
 #[derive(Debug, Args)]
 pub(crate) struct KeepArgs {
     #[arg(long)]

@@ -81,7 +81,7 @@ impl Follower {
         // A line without its end is not written yet.
         while lines.read_until(b'\n', &mut line)? > 0 && line.last() == Some(&b'\n') {
             self.read += line.len() as u64;
-            if let Ok(event) = serde_json::from_slice::<duress_history::Event>(&line) {
+            if let Ok(event) = duress_history::jsonl::event(&line) {
                 self.seconds = event.time.seconds();
                 self.see(event.kind);
             }

@@ -274,11 +274,11 @@ pub fn read(bytes: &[u8], options: &Options) -> Result<Imported, ReadError> {
 /// Reads a history from a file or pipe; gzip and zstd are recognized by their first bytes. Linear
 /// in its length; the text itself is not kept.
 pub fn read_from(from: impl Read, options: &Options) -> Result<Imported, ReadError> {
-    read_text(open(from, options)?, options)
+    read_text(open(Box::new(from), options)?, options)
 }
 
 /// The text of a file or pipe, however it is compressed.
-fn open<'r>(from: impl Read + 'r, options: &Options) -> Result<Box<dyn Read + 'r>, ReadError> {
+fn open<'r>(from: Box<dyn Read + 'r>, options: &Options) -> Result<Box<dyn Read + 'r>, ReadError> {
     let unreadable = |error| ReadError { line: 0, column: 0, message: format!("can't read the history: {error}") };
     compressed::open(from, options.max_bytes).map_err(unreadable)
 }

@@ -55,7 +55,9 @@ pub fn losses(history: &Imported, format: Format) -> Vec<Loss> {
 /// Writes a history; what the format can't say is left out, and told. O(n log n).
 pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<Vec<Loss>> {
     let mut losses = Losses::default();
-    write_counting(history, format, to, &mut losses)?;
+    let mut to = io::BufWriter::with_capacity(1 << 16, to);
+    write_counting(history, format, &mut to, &mut losses)?;
+    to.flush()?;
     Ok(losses.0)
 }
 
@@ -166,7 +168,12 @@ fn events(history: &Imported, to: &mut dyn Write, losses: &mut Losses) -> io::Re
         losses.add_many("entries of the nemesis", history.nemesis.len(), nemesis, false);
         losses.add_many("names of processes, which get numbers", history.account.names.len(), 0, false);
     }
-    converted.events.iter().try_for_each(|event| crate::jsonl::write(event, to))
+    let mut line = Vec::new();
+    converted.events.iter().try_for_each(|event| {
+        line.clear();
+        crate::jsonl::write(event, &mut line)?;
+        to.write_all(&line)
+    })
 }
 
 /// An invocation, a completion, or something of the nemesis.

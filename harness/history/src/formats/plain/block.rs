@@ -1,6 +1,6 @@
 //! Parts of a text, each read by itself, and put together in their order.
 
-use super::scan::{Scanned, Scanner};
+use super::scan::{Layout, Scanned, Scanner};
 
 /// The order that numbers and times of some entries have.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,7 +42,7 @@ pub(super) trait Lines: Default + Send {
     type Line: Send;
 
     /// Reads the next line; `None` if it is not plain.
-    fn line(&mut self, scanner: &mut Scanner<'_>) -> Option<Scanned<Self::Line>>;
+    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout) -> Option<Scanned<Self::Line>>;
 }
 
 /// The entries of a part of the text; `None` for those of no client.
@@ -59,7 +59,8 @@ pub(super) struct Block<L: Lines> {
 impl<L: Lines> Block<L> {
     /// Reads a part of the text that ends where a line does; `None` if it is not plain.
     pub(super) fn read(text: &[u8], json: bool) -> Option<Block<L>> {
-        let mut scanner = Scanner { bytes: text, at: 0, json };
+        let mut scanner = Scanner { rest: text, json };
+        let mut layout = Layout::default();
         let lines = Vec::with_capacity(text.len() / 64);
         let mut block = Block { lines, with: L::default(), order: Order::default(), around: (0, 0), blank: false };
         loop {
@@ -72,7 +73,7 @@ impl<L: Lines> Block<L> {
                 return Some(block);
             }
             block.blank |= !block.lines.is_empty() && ends > 1;
-            let Scanned { line, time, index } = block.with.line(&mut scanner)?;
+            let Scanned { line, time, index } = block.with.line(&mut scanner, &mut layout)?;
             // Only those of clients are compared.
             let times = time.filter(|_| line.is_some()).map(|t| (t, t));
             let order = Order { indices: index.map(|i| (i, i)), times, back: 0 };

@@ -84,8 +84,8 @@ fn read_by<'r>(
     options: &Options,
     keep: bool,
 ) -> Result<(Option<Plain>, Text<'r>), ReadError> {
-    let mut text = super::open(from, options)?;
-    let mut feed = Feed { size, kept: Vec::new(), keep, rest: Vec::new(), left: options.max_bytes, error: None };
+    let mut text = super::open(Box::new(from), options)?;
+    let mut feed = Feed::new(size, options, keep);
     let plain = feed.plain(&mut text, options);
     let kept = feed.kept.into_iter().map(Arc::unwrap_or_clone).chain([feed.rest]).map(io::Cursor::new);
     let kept = Chunks { next: kept.collect::<Vec<_>>().into_iter(), open: io::Cursor::default() };
@@ -141,6 +141,10 @@ struct Feed {
 }
 
 impl Feed {
+    fn new(size: usize, options: &Options, keep: bool) -> Feed {
+        Feed { size, kept: Vec::new(), keep, rest: Vec::new(), left: options.max_bytes, error: None }
+    }
+
     /// The next block; empty at the end. `None`: this is not plain, or can't be read.
     fn next(&mut self, text: &mut dyn Read) -> Option<Vec<u8>> {
         let mut block = Vec::with_capacity(self.size + 64);

@@ -2,7 +2,7 @@
 
 use super::block::{Block, Lines, Order, Together};
 use super::part::Indexed;
-use super::scan::{Line, NIL, Said, Scanned, Scanner, What};
+use super::scan::{Layout, Line, NIL, Said, Scanned, Scanner, What};
 use super::{Kind, Moment, Numbers, Op, Operation as Example, Outcome, Plain, Value, examples};
 use crate::Function;
 use crate::formats::Format;
@@ -22,8 +22,8 @@ impl Lines for OfRegisters {
     type Line = Line;
 
     #[inline]
-    fn line(&mut self, scanner: &mut Scanner<'_>) -> Option<Scanned<Line>> {
-        scanner.register()
+    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout) -> Option<Scanned<Line>> {
+        scanner.register(layout)
     }
 }
 

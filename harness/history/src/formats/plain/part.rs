@@ -1,8 +1,8 @@
 //! A part of a plain history once more, to tell all that there is to say of it: the operations on some keys.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::Read;
 
-use super::{Imported, Options, Plain};
+use super::{Feed, Imported, Options, Plain};
 
 /// What has to be known of an entry to pass over it unread: the number of its key, twice, and one more if it invokes.
 #[derive(Clone, Copy, Debug)]
@@ -33,33 +33,37 @@ pub struct Part {
 /// Reads the operations on some keys of a history of registers that [`read`](super::read) took, whose text is here
 /// again. `keys` are their numbers in it. `None`: it has no keys, has several entries on a line, or is another
 /// text by now.
-pub fn on_keys(from: impl Read, options: &Options, plain: &Plain, keys: &[u32]) -> Option<Part> {
+pub fn on_keys(from: &mut dyn Read, options: &Options, plain: &Plain, keys: &[u32]) -> Option<Part> {
     let mut wanted = vec![false; plain.keys];
     for key in keys {
         *wanted.get_mut(*key as usize)? = true;
     }
-    let text = crate::formats::open(from, options).ok()?.take(options.max_bytes);
-    let mut text = BufReader::with_capacity(super::BLOCK / 4, text);
+    let mut text = crate::formats::open(Box::new(from), options).ok()?;
+    let mut feed = Feed::new(super::BLOCK, options, false);
     let (mut kept, mut numbers, mut count) = (Vec::new(), Vec::new(), 0);
     let mut entries = plain.index.iter();
     loop {
-        let start = kept.len();
-        if text.read_until(b'\n', &mut kept).ok()? == 0 {
+        let block = feed.next(&mut text)?;
+        if block.is_empty() {
             break;
         }
-        if kept[start..].iter().all(|byte| matches!(byte, b'\n' | b'\r' | b' ')) {
-            continue;
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', &block).chain([block.len()]) {
+            let line = &block[std::mem::replace(&mut start, end + 1)..end];
+            if !line.iter().all(|byte| matches!(byte, b'\r' | b' ')) {
+                let Indexed(entry) = entries.next()?;
+                let invokes = entry & 1 == 1;
+                if wanted.get((entry >> 1) as usize) == Some(&true) {
+                    numbers.extend(invokes.then_some(count));
+                    kept.extend_from_slice(line);
+                }
+                count += usize::from(invokes);
+            }
+            // Those that are kept stay at their lines.
+            if end < block.len() {
+                kept.push(b'\n');
+            }
         }
-        let Indexed(entry) = entries.next()?;
-        let invokes = entry & 1 == 1;
-        if wanted.get((entry >> 1) as usize) == Some(&true) {
-            numbers.extend(invokes.then_some(count));
-        } else {
-            // The others stay at their lines.
-            kept.truncate(start);
-            kept.push(b'\n');
-        }
-        count += usize::from(invokes);
     }
     let options = Options { format: Some(plain.examples.format), ..options.clone() };
     let history = crate::formats::read(&kept[..], &options).ok()?;

@@ -55,11 +55,38 @@ pub(super) struct Scanned<L> {
     pub(super) index: Option<i64>,
 }
 
-/// Reads a text byte by byte. Every method takes what it knows and nothing else.
+/// Reads a text from its beginning. Every method takes what it knows and nothing else.
+#[derive(Clone, Copy)]
 pub(super) struct Scanner<'t> {
-    pub(super) bytes: &'t [u8],
-    pub(super) at: usize,
+    pub(super) rest: &'t [u8],
     pub(super) json: bool,
+}
+
+/// What comes next in an operation map.
+#[derive(Clone, Copy)]
+enum Field {
+    Type,
+    Process,
+    Function,
+    Value,
+    Time,
+    Index,
+    Key,
+    End,
+}
+
+/// The text that led to each value of the last line, such as `, :process `. Most lines are laid out like the one before,
+/// which takes one comparison for each value to see.
+#[derive(Default)]
+pub(super) struct Layout([Option<Lead>; 8]);
+
+/// At most sixteen bytes.
+#[derive(Clone, Copy)]
+struct Lead {
+    text: u128,
+    mask: u128,
+    length: usize,
+    to: Field,
 }
 
 /// The fields as they come up, each at most once: `what` was asked, and what stands in the value.
@@ -77,20 +104,35 @@ fn once<T>(field: &mut Option<T>, value: Option<T>) -> Option<()> {
     (field.is_none() && value.is_some()).then(|| *field = value)
 }
 
-impl Scanner<'_> {
+/// The number that eight bytes begin with, and how many digits it has. All at once, by pairs, fours and eights
+/// (Lemire, "Number Parsing at a Gigabyte per Second", 2021).
+#[inline(always)]
+fn leading_digits(bytes: [u8; 8]) -> (u64, usize) {
+    const EACH: u64 = u64::from_le_bytes([1; 8]);
+    let values = u64::from_le_bytes(bytes) ^ (EACH * u64::from(b'0'));
+    let above_nine = (values | values.wrapping_add(EACH * 6)) & (EACH * 0xf0);
+    let digits = above_nine.trailing_zeros() / 8;
+    let ones = values.unbounded_shl(64 - 8 * digits);
+    let pairs = (ones.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    (fours.wrapping_mul(10_000 << 32 | 1) >> 32, digits as usize)
+}
+
+impl<'t> Scanner<'t> {
     /// The next line of a register; `None` if it is not plain.
     #[inline]
-    pub(super) fn register(&mut self) -> Option<Scanned<Line>> {
+    pub(super) fn register(&mut self, layout: &mut Layout) -> Option<Scanned<Line>> {
         const FUNCTIONS: [(&[u8], What); 3] = [(b"read", What::Read), (b"write", What::Write), (b"cas", What::Cas)];
-        let start = self.at;
-        if let Some(fields) = self.usual(&FUNCTIONS, Scanner::said)
+        // A copy that nobody else sees stays in the processor's registers.
+        let mut ahead = *self;
+        if let Some(fields) = ahead.usual(layout, &FUNCTIONS, Scanner::said)
             && let Fields { kind: Some(kind), what: Some(what), process: Some(process), key, said, time, index } =
                 fields
         {
+            self.rest = ahead.rest;
             let line = Line { kind, what, process, key, said: said.unwrap_or_default() };
             return Some(Scanned { line: Some(line), time, index });
         }
-        self.at = start;
         self.unusual(Line::of)
     }
 
@@ -98,9 +140,9 @@ impl Scanner<'_> {
     #[inline]
     pub(super) fn ends_of_lines(&mut self) -> usize {
         let mut ends = 0;
-        while let Some(byte @ (b'\n' | b'\r' | b' ')) = self.byte() {
-            ends += usize::from(byte == b'\n');
-            self.at += 1;
+        while let [byte @ (b'\n' | b'\r' | b' '), rest @ ..] = self.rest {
+            ends += usize::from(*byte == b'\n');
+            self.rest = rest;
         }
         ends
     }
@@ -108,58 +150,62 @@ impl Scanner<'_> {
     /// Whether there is something left.
     #[inline]
     pub(super) fn more(&self) -> bool {
-        self.at < self.bytes.len()
+        !self.rest.is_empty()
     }
 
     #[inline]
     pub(super) fn byte(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
+        self.rest.first().copied()
     }
 
-    #[inline]
+    /// Inlined, the text is a constant, and compared at once.
+    #[inline(always)]
     pub(super) fn eat(&mut self, text: &[u8]) -> bool {
-        let found = self.bytes[self.at..].starts_with(text);
-        self.at += if found { text.len() } else { 0 };
-        found
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+
+    /// One text in JSON, the other in EDN.
+    #[inline(always)]
+    fn eat_either(&mut self, json: &[u8], edn: &[u8]) -> bool {
+        if self.json { self.eat(json) } else { self.eat(edn) }
     }
 
     /// Between two things within brackets.
-    #[inline]
+    #[inline(always)]
     pub(super) fn gap(&mut self) -> Option<()> {
         if self.json && !self.eat(b",") {
             return None;
         }
-        let from = self.at;
-        while matches!(self.byte(), Some(b' ')) || (!self.json && self.byte() == Some(b',')) {
-            self.at += 1;
-        }
-        (self.json || self.at > from).then_some(())
+        let before = self.rest.len();
+        while self.eat(b" ") || (!self.json && self.eat(b",")) {}
+        (self.json || self.rest.len() < before).then_some(())
     }
 
     /// A whole number that is not negative, and nothing that goes on behind it.
-    #[inline]
+    #[inline(always)]
     fn whole(&mut self) -> Option<u64> {
-        let from = self.at;
-        let mut number = 0u64;
-        while let Some(digit @ b'0'..=b'9') = self.byte() {
+        let from = self.rest;
+        let (mut number, digits) = from.first_chunk().map_or((0, 0), |eight| leading_digits(*eight));
+        self.rest = &from[digits..];
+        while let [digit @ b'0'..=b'9', rest @ ..] = self.rest {
             number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
-            self.at += 1;
+            self.rest = rest;
         }
-        let digits = self.at - from;
-        let plain = digits == 1 || (digits > 1 && digits < 19 && self.bytes[from] != b'0');
+        let digits = from.len() - self.rest.len();
+        let plain = digits == 1 || (digits > 1 && digits < 19 && from[0] != b'0');
         (plain && matches!(self.byte(), Some(b' ' | b',' | b'}' | b']'))).then_some(number)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn scalar(&mut self) -> Option<u32> {
         if self.byte() == Some(b'n') {
-            let found = self.eat(if self.json { b"null" } else { b"nil" });
+            let found = self.eat_either(b"null", b"nil");
             return (found && matches!(self.byte(), Some(b' ' | b',' | b'}' | b']'))).then_some(NIL);
         }
         self.whole().filter(|number| *number < VALUES).map(|number| number as u32 + 1)
     }
 
-    #[inline]
+    #[inline(always)]
     fn said(&mut self) -> Option<Said> {
         if !self.eat(b"[") {
             return self.scalar().map(Said::one);
@@ -182,9 +228,9 @@ impl Scanner<'_> {
     }
 
     /// A keyword, in JSON a text, that is one of some.
-    #[inline]
+    #[inline(always)]
     pub(super) fn name<T: Copy>(&mut self, names: &[(&[u8], T)]) -> Option<T> {
-        if !self.eat(if self.json { b"\"" } else { b":" }) {
+        if !self.eat_either(b"\"", b":") {
             return None;
         }
         let (_, found) = names.iter().find(|(name, _)| self.eat(name))?;
@@ -192,10 +238,52 @@ impl Scanner<'_> {
         ends.then_some(*found)
     }
 
+    /// Goes to the next value of a map, or behind its end. `lead` is how that went in the last line.
+    #[inline(always)]
+    fn field(&mut self, first: bool, lead: &mut Option<Lead>) -> Option<Field> {
+        if let (Some(lead), Some(text)) = (&lead, self.rest.first_chunk())
+            && u128::from_le_bytes(*text) & lead.mask == lead.text
+        {
+            self.rest = &self.rest[lead.length..];
+            return Some(lead.to);
+        }
+        let (to, rest) = Scanner { rest: self.rest, json: self.json }.other_field(first)?;
+        let length = self.rest.len() - rest.len();
+        *lead = self.rest.first_chunk().filter(|_| length <= 16).map(|text| {
+            let mask = u128::MAX >> (128 - 8 * length);
+            Lead { text: u128::from_le_bytes(*text) & mask, mask, length, to }
+        });
+        self.rest = rest;
+        Some(to)
+    }
+
+    /// The same byte by byte: what comes, and where.
+    #[cold]
+    fn other_field(mut self, first: bool) -> Option<(Field, &'t [u8])> {
+        const FIELDS: [(&[u8], Field); 7] = [
+            (b"type", Field::Type),
+            (b"process", Field::Process),
+            (b"f", Field::Function),
+            (b"value", Field::Value),
+            (b"time", Field::Time),
+            (b"index", Field::Index),
+            (b"key", Field::Key),
+        ];
+        match first {
+            true => self.eat(b"{").then_some(())?,
+            false if self.eat(b"}") => return Some((Field::End, self.rest)),
+            false => self.gap()?,
+        }
+        let field = self.name(&FIELDS).filter(|_| self.eat_either(b":", b" "))?;
+        while self.eat(b" ") {}
+        Some((field, self.rest))
+    }
+
     /// The line in the way that nearly all are written.
-    #[inline]
+    #[inline(always)]
     pub(super) fn usual<W: Copy, S>(
         &mut self,
+        layout: &mut Layout,
         functions: &[(&[u8], W)],
         mut value: impl FnMut(&mut Self) -> Option<S>,
     ) -> Option<Fields<W, S>> {
@@ -208,54 +296,34 @@ impl Scanner<'_> {
         if !self.json {
             self.eat(b"#jepsen.history.Op");
         }
-        if !self.eat(b"{") {
-            return None;
-        }
         let (kind, what, process, key, said, time, index) = (None, None, None, None, None, None, None);
         let mut fields = Fields { kind, what, process, key, said, time, index };
-        loop {
-            if !self.eat(if self.json { b"\"" } else { b":" }) {
-                return None;
-            }
-            const NAMES: [&[u8]; 7] = [b"type", b"process", b"f", b"value", b"time", b"index", b"key"];
-            let name = NAMES.iter().position(|name| self.eat(name))?;
-            if !self.eat(if self.json { b"\":" } else { b" " }) {
-                return None;
-            }
-            while self.byte() == Some(b' ') {
-                self.at += 1;
-            }
-            match name {
-                0 => once(&mut fields.kind, self.name(&KINDS)),
-                1 => once(&mut fields.process, self.whole().and_then(|number| u32::try_from(number).ok())),
-                2 => once(&mut fields.what, self.name(functions)),
-                3 => once(&mut fields.said, value(self)),
-                4 => once(&mut fields.time, self.whole().map(|time| time as i64)),
-                5 => once(&mut fields.index, self.whole().map(|index| index as i64)),
-                _ => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
+        for (at, lead) in layout.0.iter_mut().enumerate() {
+            match self.field(at == 0, lead)? {
+                Field::Type => once(&mut fields.kind, self.name(&KINDS)),
+                Field::Process => once(&mut fields.process, u32::try_from(self.whole()?).ok()),
+                Field::Function => once(&mut fields.what, self.name(functions)),
+                Field::Value => once(&mut fields.said, value(self)),
+                Field::Time => once(&mut fields.time, self.whole().map(|time| time as i64)),
+                Field::Index => once(&mut fields.index, self.whole().map(|index| index as i64)),
+                Field::Key => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
+                // What follows on the line is for the other reader to see.
+                Field::End => return matches!(self.byte(), None | Some(b'\n' | b'\r')).then_some(fields),
             }?;
-            if self.eat(b"}") {
-                break;
-            }
-            self.gap()?;
         }
-        // What follows on the line is for the other reader to see.
-        if !matches!(self.byte(), None | Some(b'\n' | b'\r')) {
-            return None;
-        }
-        Some(fields)
+        None
     }
 
     /// The line as the reader of all ways takes it, if it is one operation map.
     #[cold]
     pub(super) fn unusual<L>(&mut self, line: impl FnOnce(&Entry) -> Option<L>) -> Option<Scanned<L>> {
-        let rest = &self.bytes[self.at..];
+        let rest = self.rest;
         let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
         let text = std::str::from_utf8(&rest[..end]).ok()?;
         let syntax = if self.json { Syntax::Json } else { Syntax::Edn };
         let mut parser = Parser::new(text, 0);
         let entry = op_map::line(&mut parser, syntax)?;
-        self.at += end;
+        self.rest = &rest[end..];
         let index = entry.index.filter(|index| *index >= 0);
         let time = match entry.time {
             None => None,
@@ -319,5 +387,22 @@ impl Line {
         };
         let process = u32::try_from(process).ok()?;
         (!entry.is_final).then_some(Line { kind: entry.kind, what, process, key, said })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn digits_at_once_are_digits_one_by_one(digits in "[0-9]{0,8}", rest: [u8; 7]) {
+            for next in 0..=u8::MAX {
+                let bytes = *[digits.as_bytes(), &[next], &rest].concat().first_chunk().unwrap();
+                let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit());
+                let one_by_one = digits.fold((0, 0), |(number, count), digit| (number * 10 + u64::from(digit - b'0'), count + 1));
+                prop_assert_eq!(super::leading_digits(bytes), one_by_one);
+            }
+        }
     }
 }

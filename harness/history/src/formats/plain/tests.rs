@@ -139,7 +139,13 @@ fn both(text: &str) -> bool {
 }
 
 /// What may be wrong with a line, or odd: a part of it, and what stands there instead.
-const ODD: [(&str, &str); 34] = [
+const ODD: [(&str, &str); 40] = [
+    (":process ", ":process   "),
+    (", :process", " ,,,,,,,,,, :process"),
+    (":f ", ":fx "),
+    (":time", ":index"),
+    ("\"value\":", "\"value\": "),
+    ("{", "{:node 1 "),
     ("ok", "info"),
     ("ok", "fail"),
     ("ok", "invoke"),
@@ -313,5 +319,23 @@ proptest! {
             prop_assert_eq!(&numbers.result, &result, "{}", text);
             prop_assert_eq!(super::super::Operation { result: None, ..numbers }, operation, "{}", text);
         }
+    }
+}
+
+#[test]
+fn a_key_is_read_again_as_it_stands_in_the_whole() {
+    let steps: Vec<Step> = (0..30_000).map(|at| (at % 5, (at % 3) as u8, (at % 7) as u8, 1, 0, 0)).collect();
+    let text = text(&steps, Style { json: false, keyed: true, timed: true });
+    assert!(text.len() > 3 * super::BLOCK);
+    for text in [text.trim_end(), &text, &text.replace('\n', "\r\n \r\n")] {
+        let (bytes, options) = (text.as_bytes(), &Options::default());
+        let (plain, whole) = (super::read(bytes, options, false).unwrap().0.unwrap(), read(bytes, options).unwrap());
+        let part = super::on_keys(&mut &*bytes, options, &plain, &[2]).unwrap();
+        let place = |(number, one): (usize, &super::Operation)| {
+            (number, one.op.clone(), one.invoked.line, one.completed.map(|end| end.line))
+        };
+        let wanted = whole.operations.iter().enumerate().filter(|(_, one)| one.op.key == Some(Value::Int(2)));
+        assert!(part.numbers.into_iter().zip(&part.history.operations).map(place).eq(wanted.map(place)));
+        assert!(super::on_keys(&mut &bytes[..bytes.len() / 2], options, &plain, &[2]).is_none(), "it is another text");
     }
 }

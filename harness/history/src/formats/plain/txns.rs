@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::block::{Block, Lines, Order, Together};
 use super::pairs::{ENTRIES, MOST};
-use super::scan::{Fields, NIL, Scanned, Scanner};
+use super::scan::{Fields, Layout, NIL, Scanned, Scanner};
 use super::{Format, Function, Kind, Numbers, Outcome, Plain, Value, examples};
 use crate::formats::pairing::Entry;
 use crate::formats::who::Who;
@@ -145,16 +145,16 @@ impl Lines for OfTransactions {
     type Line = Line;
 
     #[inline]
-    fn line(&mut self, scanner: &mut Scanner<'_>) -> Option<Scanned<Line>> {
-        let (start, steps, elements) = (scanner.at, self.steps.len(), self.elements.len());
-        let fields = scanner.usual(&[(b"txn", ())], |scanner| self.value(scanner));
+    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout) -> Option<Scanned<Line>> {
+        let (start, steps, elements) = (scanner.rest, self.steps.len(), self.elements.len());
+        let fields = scanner.usual(layout, &[(b"txn", ())], |scanner| self.value(scanner));
         if let Some(Fields { kind: Some(kind), what: Some(()), process: Some(process), key: None, said, time, index }) =
             fields
         {
             let line = Line { kind, process, steps: said.unwrap_or(0..0) };
             return Some(Scanned { line: Some(line), time, index });
         }
-        scanner.at = start;
+        scanner.rest = start;
         self.steps.truncate(steps);
         self.elements.truncate(elements);
         scanner.unusual(|entry| self.of(entry))
