@@ -13,7 +13,8 @@
 //! - *Indeterminate operations* may come at any time after their invocation, or never. They are
 //!   kept apart from the list, are never required, and are tried last and only where they change
 //!   the state. A configuration that has used up more of them than one seen before, and is the
-//!   same otherwise, can do no more than that one could, and is dropped.
+//!   same otherwise, can do no more than that one could, and is dropped. Of those that ask the same, the
+//!   earliest is used first.
 //!
 //! Time and memory are exponential in the number of operations in progress at once, and linear
 //! in the length of the history.
@@ -83,7 +84,7 @@ pub enum Limit {
 /// gives every operation that returned its result.
 pub fn search<S>(initial: S, operations: &[Entry<S::Op, S::Ret>], budget: &Budget) -> Outcome
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     search_until(initial, operations, Deadline::after(budget.time), budget.memory_bytes)
 }
@@ -95,7 +96,7 @@ pub(crate) fn search_until<S>(
     memory_bytes: usize,
 ) -> Outcome
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     Search::new(initial, operations).run(deadline, memory_bytes)
 }
@@ -106,6 +107,9 @@ const CLOCK_INTERVAL: u32 = 256;
 /// Estimated bytes per remembered configuration beyond its contents: two allocations, the hash
 /// table's slot at its usual load, the list of indeterminate sets.
 const CONFIGURATION_OVERHEAD: usize = 128;
+
+/// Among so many indeterminate operations before one, another is looked for that asks the same.
+const TWIN_WITHIN: usize = 256;
 
 /// A step of the order being built.
 #[derive(Clone, Copy)]
@@ -151,6 +155,8 @@ struct Search<'a, S: SequentialSpec> {
     rank: Vec<usize>,
     /// Indeterminate operations in the order of their invocations, as indices of entries.
     indeterminate: Vec<usize>,
+    /// Of each of those, an earlier one that asks the same.
+    twin: Vec<Option<usize>>,
     list: List,
     linearized: Bits,
     used: Bits,
@@ -167,7 +173,7 @@ struct Search<'a, S: SequentialSpec> {
 
 impl<'a, S> Search<'a, S>
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     fn new(initial: S, entries: &'a [Entry<S::Op, S::Ret>]) -> Self {
         let mut by_invocation: Vec<usize> = (0..entries.len()).collect();
@@ -187,7 +193,10 @@ where
         for (r, (_, _, i)) in events.iter().filter(|(_, is_return, _)| *is_return).enumerate() {
             rank[*i] = r;
         }
+        let asks = |i: usize| &entries[indeterminate[i]].op;
+        let twin = |i: usize| (0..i).rev().take(TWIN_WITHIN).find(|earlier| asks(*earlier) == asks(i));
         Search {
+            twin: (0..indeterminate.len()).map(twin).collect(),
             list: List::new(returned.len(), events.iter().map(|(_, is_return, i)| i * 2 + usize::from(*is_return))),
             linearized: Bits::new(returned.len()),
             used: Bits::new(indeterminate.len()),
@@ -267,7 +276,7 @@ where
             if entry.invoked > horizon {
                 break;
             }
-            if self.used.has(i) {
+            if self.used.has(i) || self.twin[i].is_some_and(|twin| !self.used.has(twin)) {
                 continue;
             }
             let mut state = self.state.clone();

@@ -32,7 +32,7 @@ pub(super) fn either<S>(
     certify: bool,
 ) -> Outcome
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     if certify || memory_bytes <= FIRST_TRY {
         return wgl::search_until(initial, entries, deadline, memory_bytes);
@@ -52,7 +52,7 @@ where
 /// bits. The order of [`Outcome::Linearizable`] is empty.
 pub fn search<S>(initial: S, entries: &[Entry<S::Op, S::Ret>], budget: &Budget) -> Option<Outcome>
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     run(initial, entries, Deadline::after(budget.time), budget.memory_bytes)
 }
@@ -96,7 +96,7 @@ impl<S: Clone + Hash + Eq> Known<S> {
 
 fn run<S>(initial: S, entries: &[Entry<S::Op, S::Ret>], deadline: Deadline, memory_bytes: usize) -> Option<Outcome>
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(entries.len() * 2);
     for (at, entry) in entries.iter().enumerate() {
@@ -166,7 +166,7 @@ struct Moment<'e, S: SequentialSpec> {
 
 impl<S> Moment<'_, S>
 where
-    S: SequentialSpec + Clone + Hash + Eq,
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     /// Lets everything take effect that changes nothing here and never would.
     fn settle(&self, configuration: &mut Configuration<S>) {
@@ -202,7 +202,11 @@ where
         }
         for (rank, at) in self.pending.iter().enumerate() {
             let bit = 1 << rank;
-            if used & bit != 0 {
+            // Of those that ask the same, the earliest is used first.
+            let twin = |earlier: usize| {
+                used & (1 << earlier) == 0 && self.entries[self.pending[earlier]].op == self.entries[*at].op
+            };
+            if used & bit != 0 || (0..rank).rev().any(twin) {
                 continue;
             }
             let mut state = from.state.clone();

@@ -173,7 +173,7 @@ impl Hash for Trail<'_> {
 const UNSEEN: u32 = 0;
 
 /// A call, its texts numbered.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Move {
     Get,
     /// Sets or appends a text; whether somebody certainly reads what comes of it.

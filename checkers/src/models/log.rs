@@ -260,6 +260,17 @@ enum Grow<'c> {
     Look,
 }
 
+/// All of one search have the same claims.
+impl PartialEq for Grow<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Grow::Append(one, _), Grow::Append(other, _)) => one == other,
+            (Grow::Look, Grow::Look) => true,
+            _ => false,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Grown {
     Somewhere,

@@ -92,7 +92,12 @@ pub(crate) enum Found {
 /// A sequential object that histories can be judged against.
 pub(crate) trait Object: Send + Sync {
     /// What it does.
-    type Spec: SequentialSpec<Op: Clone + Send + Sync, Ret: Clone + Send + Sync> + Clone + Eq + Hash + Send + Sync;
+    type Spec: SequentialSpec<Op: Clone + PartialEq + Send + Sync, Ret: Clone + Send + Sync>
+        + Clone
+        + Eq
+        + Hash
+        + Send
+        + Sync;
 
     /// The name that `--model` takes.
     fn name(&self) -> &'static str;

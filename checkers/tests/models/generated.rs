@@ -107,3 +107,16 @@ fn what_is_not_known_is_refused_with_what_is() {
         matches!(imported("abacus", Seed(1), &Request::default()), Err(Unfit::Model(known)) if known.contains(&"queue"))
     );
 }
+
+#[test]
+fn queues_need_no_search_whatever_timed_out() {
+    for (anomaly, seed) in anomalies("queue").unwrap().iter().map(|(name, _)| Some(*name)).chain([None; 10]).zip(0..) {
+        let request =
+            Request { operations: 2_000, keys: 1, values: None, indeterminate: 0.2, ..request(seed, anomaly) };
+        let made = imported("queue", Seed(seed), &request).unwrap();
+        let report = judge("queue", &made.history, false);
+        assert_eq!(report.figures["parts_monitored"], 1.0, "seed {seed}: {report:#?}");
+        let wrong = if report.verdict == Verdict::Valid { Label::Invalid } else { Label::Valid };
+        assert_ne!(made.label, wrong, "seed {seed}: {report:#?}");
+    }
+}

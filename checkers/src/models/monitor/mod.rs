@@ -12,7 +12,9 @@
 //! Calls whose end is not known: an insert happened if its element was taken, and may then have
 //! happened as late as that; otherwise it can be left out. Removals can be left out too if there
 //! is an order without them; if there is none, they may have taken something that nobody else took,
-//! so only what others took counts against an order; and if that has one, no answer is given.
+//! so first only what others took counts against an order. If that has one, they are given what is left, the earliest
+//! removal the element that was inside first. In a queue or a bag nothing else could do better: the sooner an element
+//! is inside, the sooner it is in the way. Of other containers no answer is given unless that leads to an order.
 
 mod cover;
 mod priority;
@@ -58,12 +60,26 @@ impl Item {
     }
 }
 
-/// Elements, those who found the container empty (as call, invocation, return), and whether
-/// somebody may have taken something.
+/// Elements, those who found the container empty (as call, invocation, return), and those who
+/// may have taken something (as invocation, call).
 struct History {
     items: Vec<Item>,
     empties: Vec<(usize, u64, u64)>,
-    pending_removals: bool,
+    pending_removals: Vec<(u64, u32)>,
+}
+
+impl History {
+    /// Has removals of unknown outcome take what nobody else took. The calls of those elements.
+    fn hand_out(&mut self) -> Vec<usize> {
+        let mut left: Vec<&mut Item> = self.items.iter_mut().filter(|item| item.remove == NONE).collect();
+        left.sort_unstable_by_key(|item| item.insert_to);
+        self.pending_removals.sort_unstable();
+        let take = |(item, removal): (&mut Item, &(u64, u32))| {
+            (item.remove_from, item.remove) = *removal;
+            item.calls()
+        };
+        left.into_iter().zip(&self.pending_removals).flat_map(take).collect()
+    }
 }
 
 /// Elements below this many times the calls are looked up in a table.
@@ -76,10 +92,11 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
     if discipline == Discipline::Deque || !entries.iter().all(|entry| known(&entry.op)) {
         return None;
     }
-    let history = match read(entries)? {
+    let mut history = match read(entries)? {
         Ok(history) => history,
         Err(found) => return Some(found),
     };
+    let empties = std::mem::take(&mut history.empties);
     let contradiction = |items: &[Item]| {
         let found = match discipline {
             Discipline::Queue => queue::contradiction(items),
@@ -91,14 +108,26 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
             // Nothing but what holds for all.
             Discipline::Bag | Discipline::Deque => None,
         };
-        found.or_else(|| cover::nonempty(items, &history.empties))
+        found.or_else(|| cover::nonempty(items, &empties))
     };
     let mut found = contradiction(&history.items);
-    if found.is_some() && history.pending_removals {
+    if found.is_some() && !history.pending_removals.is_empty() {
         // Whatever they took, it was none of what others took; and if there is no order of the calls
         // on some elements there is none of all.
         let taken: Vec<Item> = history.items.iter().filter(|item| item.remove != NONE).copied().collect();
-        found = Some(contradiction(&taken)?);
+        found = contradiction(&taken);
+        if found.is_none() {
+            let handed = history.hand_out();
+            found = contradiction(&history.items);
+            match (&mut found, discipline) {
+                (None, _) => {}
+                (Some((calls, rule)), Discipline::Queue | Discipline::Bag) => {
+                    calls.extend(handed);
+                    *rule = "more elements are gone than calls of unknown outcome can have taken by then";
+                }
+                _ => return None,
+            }
+        }
     }
     Some(match found {
         None => Found::Order,
@@ -113,7 +142,7 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
 fn read(entries: &Entries<Container>) -> Option<Result<History, Found>> {
     let mut index = Index::new(entries);
     let mut items: Vec<Item> = Vec::with_capacity(entries.len() / 2);
-    let mut history = History { items: Vec::new(), empties: Vec::new(), pending_removals: false };
+    let mut history = History { items: Vec::new(), empties: Vec::new(), pending_removals: Vec::new() };
     for (at, entry) in entries.iter().enumerate() {
         let ContainerOp::Insert(value) = entry.op else { continue };
         let insert_to = entry.returned.as_ref().map_or(NEVER, |(end, _)| *end);
@@ -153,7 +182,7 @@ fn read(entries: &Entries<Container>) -> Option<Result<History, Found>> {
                 }
             }
             (ContainerOp::Remove, Some((end, _))) => history.empties.push((at, entry.invoked, *end)),
-            (ContainerOp::Remove, None) => history.pending_removals = true,
+            (ContainerOp::Remove, None) => history.pending_removals.push((entry.invoked, at as u32)),
             _ => {}
         }
     }
