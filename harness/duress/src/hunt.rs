@@ -426,6 +426,7 @@ fn results(
         "clean": hunted.clean(),
         "failed": hunted.failed,
         "unknown": hunted.unknown,
+        "first_unknown_seed": hunted.first_unknown,
         "reasons": hunted.reasons,
         "failure_rate_at_most": statistics::upper_bound(hunted.failed, hunted.failed + hunted.clean()),
         "operations": { "ok": hunted.operations[0], "fail": hunted.operations[1], "info": hunted.operations[2] },
@@ -447,8 +448,11 @@ fn facts(hunted: &Hunted) -> String {
 
 fn words(hunted: &Hunted, verdict: Verdict) -> String {
     let mut text = statistics::in_words(hunted.failed, hunted.failed + hunted.clean());
-    if hunted.unknown > 0 {
-        text.push_str(&format!("\n{} more runs say nothing:", statistics::grouped(hunted.unknown)));
+    if let Some(seed) = hunted.first_unknown {
+        text.push_str(&match hunted.unknown {
+            1 => format!("\n1 more run says nothing, with seed {seed}:"),
+            more => format!("\n{} more runs say nothing, the first with seed {seed}:", statistics::grouped(more)),
+        });
         for (reason, count) in &hunted.reasons {
             text.push_str(&format!("\n  {count} x {reason}"));
         }

@@ -229,6 +229,7 @@ impl Op {
             (f, Value::Nil) if !f.reads() => "ok".into(),
             (Function::Acquire, Value::Int(token)) => format!("token {token}"),
             (Function::Read, result) if self.key.is_none() => match result.as_elements() {
+                Some([_]) => "1 element".into(),
                 Some(elements) => format!("{} elements", elements.len()),
                 None => result.to_string(),
             },

@@ -97,6 +97,8 @@ pub struct Hunted {
     pub broken: Option<(u64, String)>,
     /// What was violated.
     pub findings: BTreeMap<Property, Found>,
+    /// The least seed of a run that says nothing.
+    pub first_unknown: Option<u64>,
     /// What was tested.
     pub coverage: Coverage,
     /// What nodes stated of themselves, and how often.
@@ -147,6 +149,7 @@ impl Hunted {
         self.runs += other.runs;
         self.failed += other.failed;
         self.unknown += other.unknown;
+        self.first_unknown = self.first_unknown.into_iter().chain(other.first_unknown).min();
         for (reason, count) in other.reasons {
             // Reasons carry numbers of their run; a handful is enough to see what is the matter.
             if self.reasons.len() < MAX_REASONS || self.reasons.contains_key(&reason) {
@@ -220,6 +223,7 @@ impl Hunted {
         if judgement.violations.is_empty() {
             if let Some(reason) = judgement.unknown {
                 self.unknown += 1;
+                self.first_unknown.get_or_insert(seed);
                 if self.reasons.len() < MAX_REASONS || self.reasons.contains_key(&reason) {
                     *self.reasons.entry(reason).or_default() += 1;
                 }
