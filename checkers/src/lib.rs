@@ -54,7 +54,7 @@ static RUNS: &[&dyn Judge] = &[
     &linearizable::Linearizable { model: register::Register(duress_history::Value::Nil) },
     &mutex::MutualExclusion { fencing: false, regrants: false },
     &split_brain::SplitBrain,
-    &set::Set { require_convergence: true },
+    &set::Set { require_convergence: true, witnesses: 0 },
     &stats::Stats { min_ok: 1 },
     &service_level::ServiceLevel { min_available: None, max_latency: None, max_messages: None },
     &faults::FaultsProven,

@@ -25,6 +25,8 @@ pub struct Set {
     /// Every node must have every acknowledged element at the end; otherwise stale nodes are only
     /// reported.
     pub require_convergence: bool,
+    /// So many of a run's nodes, the last ones, hold no elements: no client asks them.
+    pub witnesses: usize,
 }
 
 /// All that is known of one element's adds.
@@ -65,7 +67,7 @@ impl Judge for Set {
     }
 
     fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
-        Some(Box::new(Set { require_convergence: options.flag(CONVERGENCE.name) }))
+        Some(Box::new(Set { require_convergence: options.flag(CONVERGENCE.name), ..*self }))
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
@@ -99,10 +101,9 @@ impl Judge for Set {
                 None => never_read += 1,
             }
         }
-        let silent: Vec<&Host> = match &run.header {
-            Some(header) => header.nodes.iter().filter(|node| !finals.contains_key(node)).collect(),
-            None => Vec::new(),
-        };
+        let nodes = run.header.as_ref().map_or(&[][..], |header| &header.nodes);
+        let replicas = &nodes[..nodes.len().saturating_sub(self.witnesses)];
+        let silent: Vec<&Host> = replicas.iter().filter(|node| !finals.contains_key(node)).collect();
         let stale_count = stale.values().flatten().collect::<BTreeSet<_>>().len();
         let findings = Findings {
             run,

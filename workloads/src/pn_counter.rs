@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_checkers::Judge;
 use duress_history::{Completion, Function, Op, Value};
-use duress_plug::{Opt, Opts};
+use duress_plug::{Facts, Opt, Opts, Problem};
 use duress_seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by};
@@ -31,6 +31,14 @@ impl duress_plug::Workload for Plug {
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
+    }
+
+    fn check(&self, _options: &Opts, target: &str, facts: &Facts) -> Result<(), Problem> {
+        if facts.serves("contains") && !facts.open {
+            let message = format!("the pn-counter workload adds to a sum, and a {target} target adds to a set");
+            return Err(Problem::new(&["kind"], message).suggest("try the workload set, or counter"));
+        }
+        Ok(())
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {

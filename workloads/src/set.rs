@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_checkers::Judge;
 use duress_history::{Completion, Function, Op, Value};
-use duress_plug::{OPS, Opt, Opts, Usual};
+use duress_plug::{Facts, OPS, Opt, Opts, Usual};
 use duress_seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Size, Slot, Workload};
@@ -41,9 +41,14 @@ impl Workload for Plug {
         Box::new(Set::new(size.nodes, size.concurrency))
     }
 
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
+        self.judges_of(options, &Facts::default())
+    }
+
     /// Every target must end up with the same elements everywhere, once it had the time.
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
-        vec![Box::new(duress_checkers::set::Set { require_convergence: true })]
+    fn judges_of(&self, _options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
+        let witnesses = usize::from(facts.nodes() - facts.asked());
+        vec![Box::new(duress_checkers::set::Set { require_convergence: true, witnesses })]
     }
 }
 

@@ -126,8 +126,8 @@ proptest! {
             Box::new(mutex::MutualExclusion { fencing: false, regrants: false }),
             Box::new(mutex::MutualExclusion { fencing: true, regrants: false }),
             Box::new(split_brain::SplitBrain),
-            Box::new(set::Set { require_convergence: true }),
-            Box::new(set::Set { require_convergence: false }),
+            Box::new(set::Set { require_convergence: true, witnesses: 0 }),
+            Box::new(set::Set { require_convergence: false, witnesses: 0 }),
             Box::new(stats::Stats { min_ok: 2 }),
             Box::new(faults::FaultsProven),
         ];

@@ -65,7 +65,7 @@ fn invalid_beats_unknown_beats_valid() {
 fn results_survive_being_stored() {
     let found = results(vec![
         Box::new(stats::Stats { min_ok: 1 }),
-        Box::new(set::Set { require_convergence: true }),
+        Box::new(set::Set { require_convergence: true, witnesses: 0 }),
         Box::new(Panics),
     ]);
     let text = serde_json::to_string(&found).unwrap();

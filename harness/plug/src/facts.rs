@@ -23,7 +23,7 @@ pub struct Facts {
     /// Whether a client does best to go on asking the node that answered it last: where one node
     /// serves everybody.
     pub sticky: bool,
-    /// Whether all nodes end up with the same log.
+    /// Whether all nodes that clients ask end up with the same log.
     pub has_log: bool,
     /// Whether a request that is repeated takes effect once at most. If not, clients never repeat
     /// one that may have taken effect.

@@ -353,7 +353,7 @@ async fn finale(
     tokio::time::sleep(plan.settle).await;
     if cluster.target.has_log() {
         let converged = async {
-            while !agreed(cluster) {
+            while !agreed(cluster, plan.course.asked) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
@@ -375,10 +375,10 @@ async fn finale(
     while asked.join_next().await.is_some() {}
 }
 
-/// Whether all nodes say that they have the same log.
-fn agreed(cluster: &Cluster) -> bool {
+/// Whether all nodes that clients ask say that they have the same log.
+fn agreed(cluster: &Cluster, asked: usize) -> bool {
     let reports = cluster.reports();
-    let mut positions = reports.iter().map(|report| report.as_ref().map(|r| (r.index, r.digest)));
+    let mut positions = reports.iter().take(asked).map(|report| report.as_ref().map(|r| (r.index, r.digest)));
     match positions.next() {
         Some(Some(first)) => positions.all(|position| position == Some(first)),
         _ => false,

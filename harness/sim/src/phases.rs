@@ -231,7 +231,7 @@ impl Running<'_> {
         }
     }
 
-    /// Goes on once all nodes have the same log.
+    /// Goes on once all nodes that clients ask have the same log.
     pub(crate) fn converge(&mut self) {
         if self.s.stage != Stage::Converging {
             return;
@@ -244,7 +244,7 @@ impl Running<'_> {
 
     fn agreed(&self) -> bool {
         let position = |node| self.status(node).map(|status| (status.commit_index, status.digest));
-        let mut positions = (0..self.s.nodes.len()).map(position);
+        let mut positions = (0..self.plan.course.asked).map(position);
         match positions.next() {
             Some(Some(first)) => positions.all(|position| position == Some(first)),
             _ => false,

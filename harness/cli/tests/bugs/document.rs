@@ -103,7 +103,7 @@ fn link(scenario: &str) -> String {
 }
 
 fn twins(text: &mut String, data: &Value) {
-    text.push_str("\n## Their twins\n\nThe same scenarios without a bug, from seed 1. Undecided are runs without a verdict, mostly those in which no lock was ever granted, so that \
+    text.push_str("\n## Their twins\n\nThe same scenarios without a bug, and the safe configurations as they come (`safe-…`), from seed 1. Undecided are runs without a verdict, mostly those in which no lock was ever granted, so that \
          there was nothing to judge.\n\n| scenario | runs | violations | undecided |\n|---|--:|--:|--:|\n");
     for scenario in scenarios() {
         let [runs, failed, unknown] =

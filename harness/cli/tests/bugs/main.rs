@@ -14,7 +14,7 @@ mod rows;
 use duress_kv::bugs::{Bug, Mode};
 
 use hunt::hunt;
-use rows::{ROWS, scenarios};
+use rows::{ROWS, SAFE, scenarios};
 
 #[test]
 fn every_bug_of_every_mode_has_a_row() {
@@ -43,6 +43,21 @@ fn every_twin_is_clean() {
         let results = hunt(scenario, None, 1, 100, &["--shrink", "0s"]);
         assert_eq!(results["failed"], 0, "{scenario} without a bug: {}", results["findings"]);
         assert!(results["clean"].as_u64() >= Some(95), "{scenario}: {}", results["statistics"]);
+    }
+}
+
+/// What a workload's judge takes for granted may not hold of every configuration: an oracle has no elements.
+#[test]
+fn every_safe_configuration_is_clean_with_every_workload() {
+    let of_all = "lock set set-removes";
+    let of_logs = "counter queue append-log bank unique-ids multi-register list-append rw-register write-skew";
+    for scenario in SAFE {
+        let more = if ["safe-quorum", "safe-read-one"].contains(&scenario) { "" } else { of_logs };
+        for workload in of_all.split_whitespace().chain(more.split_whitespace()) {
+            let results = hunt(scenario, None, 1, 10, &["--workload", workload, "--shrink", "0s"]);
+            assert_eq!(results["failed"], 0, "{scenario}, {workload}: {}", results["findings"]);
+            assert!(results["clean"].as_u64() >= Some(9), "{scenario}, {workload}: {}", results["reasons"]);
+        }
     }
 }
 

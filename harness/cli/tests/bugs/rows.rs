@@ -90,7 +90,19 @@ pub(crate) const ROWS: &[Row] = &[
     row(Bug::StaleSnapshotAfterFailOver, Mode::Paxos, "paxos-snapshot-fail-over", 200),
 ];
 
-/// Every scenario of the rows.
+/// The safe configurations, under faults that are aimed at no bug.
+pub(crate) const SAFE: [&str; 8] = [
+    "safe-paxos",
+    "safe-lease",
+    "safe-quorum",
+    "safe-read-one",
+    "safe-no-failover",
+    "safe-fenced",
+    "safe-oracle",
+    "safe-vote",
+];
+
+/// Every scenario that must be clean without a bug.
 pub(crate) fn scenarios() -> BTreeSet<&'static str> {
-    ROWS.iter().map(|row| row.scenario).collect()
+    ROWS.iter().map(|row| row.scenario).chain(SAFE).collect()
 }

@@ -123,8 +123,7 @@ impl Target for PrimaryBackup {
             // where it was one when the others went.
             quorum: vote.then(|| majority(nodes)).filter(|enough| *enough < nodes),
             sticky: !any,
-            // A witness has none, and runs wait until all nodes have the same.
-            has_log: !oracle,
+            has_log: true,
             exactly_once: true,
             attempt_timeout: options.duration("attempt_timeout"),
             notice,

@@ -1,0 +1,10 @@
+# A primary whose backup never takes over.
+# Hunts draw its timeouts and snapshots. Expected: valid, with every workload that it serves.
+#
+#   duress hunt examples/bugs/safe-no-failover.yaml --workload set
+
+target: {kind: primary-backup, failover: none}
+
+faults:
+  kinds: [partition, crash, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
+  overlap: 3

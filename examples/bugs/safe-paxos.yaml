@@ -1,0 +1,10 @@
+# Five Paxos nodes.
+# Hunts draw its timeouts and snapshots. Expected: valid, with every workload that it serves.
+#
+#   duress hunt examples/bugs/safe-paxos.yaml --workload set
+
+target: {kind: paxos}
+
+faults:
+  kinds: [partition, crash, pause, delay, loss, reorder, duplicate, reset, flap, power-loss, slow-disk, crash-loop, full-disk, sync-fails]
+  overlap: 3
