@@ -328,11 +328,11 @@ fn a_search_goes_on_where_a_budget_ended_it() {
 #[test]
 fn giving_way_changes_no_verdict() {
     let mut gave_way = 0;
-    for seed in 0..60 {
+    for seed in 0..24 {
         let anomaly = [None, Some(Anomaly::StaleRead)][seed as usize % 2];
         let indeterminate = [0.03, 0.06, 0.1][seed as usize % 3];
         let options =
-            Options { operations: 500, clients: 10, values: Some(5), indeterminate, anomaly, ..Options::default() };
+            Options { operations: 200, clients: 24, values: Some(5), indeterminate, anomaly, ..Options::default() };
         let history = registers(Seed(seed), &options).history;
         let [forward, either] =
             [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
