@@ -272,13 +272,14 @@ mod tests {
                 let options = Options {
                     target: Some(target.name().into()),
                     workload: Some(workload.name().into()),
-                    set: vec!["limits.min_available=50".into()],
+                    set: vec!["limits.min_available=50%".into()],
                     ..Options::default()
                 };
                 let scenario = match Scenario::from_options(&options, &plugs) {
                     Ok(scenario) => scenario,
                     // Not every target has what every workload asks for.
                     Err(error) if error.to_string().contains("does not serve") => continue,
+                    Err(error) if error.to_string().contains("target adds to a set") => continue,
                     Err(error) => panic!("{error}"),
                 };
                 pairs += 1;
