@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use super::support::{beside_others, can_run, duress, eventually, finish, kill, start};
+use super::support::{beside_others, can_run, duress, eventually, finish, kill, one_at_a_time, start};
 
 /// How long a run may take: machines are emulated.
 const BOUND: Duration = Duration::from_secs(180);
@@ -168,7 +168,8 @@ fn containers_are_hosts_like_others() {
 
 #[test]
 fn virtual_machines_are_hosts_like_others() {
-    let _others = beside_others();
+    // Emulated machines work more than they wait: beside other clusters they miss their timeouts.
+    let _alone = one_at_a_time();
     if !has(&[("qemu-system-x86_64", "qemu-system-x86"), ("mke2fs", "e2fsprogs"), ("etcd", "etcd-server")]) {
         return;
     }
@@ -335,7 +336,9 @@ fn hosts_can_stay_on_their_own_network() {
     // Nothing is left of a cut whose controller is killed.
     let tables = || first("PATH=$PATH:/usr/sbin nft list tables").1;
     assert_eq!(tables(), "");
-    let mut run = start(duress(&["--time", "60s"]).stdout(Stdio::null()).stderr(Stdio::null()));
+    // It stands for as long as anybody may need to log in and look.
+    let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
+    let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(Stdio::null()).stderr(Stdio::null()));
     eventually(Duration::from_secs(30), tables, |tables| tables.contains("inet duress-run-"));
     run.0.kill().unwrap();
     run.0.wait().unwrap();
