@@ -328,7 +328,7 @@ fn a_search_goes_on_where_a_budget_ended_it() {
 #[test]
 fn giving_way_changes_no_verdict() {
     let mut gave_way = 0;
-    for seed in 0..24 {
+    for seed in 0..60 {
         let anomaly = [None, Some(Anomaly::StaleRead)][seed as usize % 2];
         let indeterminate = [0.03, 0.06, 0.1][seed as usize % 3];
         let options =
