@@ -23,6 +23,7 @@ mod judge;
 mod mask;
 pub mod online;
 mod pending;
+mod pieces;
 mod prepare;
 mod search;
 mod sort;
@@ -89,6 +90,9 @@ pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer
         let outcome = Outcome::Unknown { valid_up_to: 0, limit: Limit::Memory };
         let answer = KeyAnswer { outcome, method: Method::Configurations, completed: 0 };
         return vec![answer; history.keys as usize];
+    }
+    if history.keys == 1 && !certify && count > 2 * pieces::LENGTH {
+        return vec![pieces::judge(history, pieces::LENGTH, deadline, budget.memory_bytes)];
     }
     if history.keys == 1 {
         let mut judge = Judge::new(deadline, budget.memory_bytes, certify);
