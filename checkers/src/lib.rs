@@ -39,7 +39,7 @@ pub mod stats;
 pub mod wgl;
 mod words;
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 pub use budget::Budget;
 pub use check::{Initial, Judge, Part, Settings, check_all, judge, unfinished};
@@ -50,7 +50,7 @@ pub use run::{FaultSpan, Run, Span};
 
 /// Judges of whole runs, which know of clients, nodes, times and faults, as they are where a scenario
 /// says nothing else.
-static RUNS: &[&dyn Judge] = &[
+const RUNS: &[&dyn Judge] = &[
     &linearizable::Linearizable { model: register::Register(duress_history::Value::Nil) },
     &mutex::MutualExclusion { fencing: false, regrants: false },
     &split_brain::SplitBrain,
@@ -61,10 +61,11 @@ static RUNS: &[&dyn Judge] = &[
     &node_ends::NodeEnds,
 ];
 
-/// Every judge, in the order in which they are listed: those of whole runs, then [`models::ALL`]. No
+/// Every judge, in the order in which they are listed: those of whole runs, then [`models::all`]. No
 /// two have the same name. (Nodes' logs are no part of a history: [`log_patterns`] judges those.)
+#[inline(never)]
 pub fn all() -> impl Iterator<Item = &'static dyn Judge> {
-    RUNS.iter().chain(models::ALL).copied()
+    RUNS.iter().chain(models::all()).copied()
 }
 
 /// The judge of a name.
@@ -95,8 +96,8 @@ pub fn of_a_run(own: Vec<Box<dyn Judge>>, leads: bool, min_ok: u64) -> Vec<Box<d
 
 /// All judges as the core knows them.
 pub fn plugs() -> &'static [duress_plug::Judge] {
-    static PLUGS: LazyLock<Vec<duress_plug::Judge>> = LazyLock::new(|| {
+    static PLUGS: OnceLock<Vec<duress_plug::Judge>> = OnceLock::new();
+    PLUGS.get_or_init(|| {
         all().map(|judge| duress_plug::Judge { name: judge.name(), options: judge.options() }).collect()
-    });
-    &PLUGS
+    })
 }

@@ -45,7 +45,7 @@ pub fn judged(bytes: &[u8]) {
     }
     let budget = Budget { time: std::time::Duration::from_secs(2), memory_bytes: 16 << 20 };
     let run = Run::imported(&history);
-    for model in models::ALL {
+    for model in models::all() {
         let quick = model.judge(&run, &Settings { budget, ..Settings::default() });
         let sure = model.judge(&run, &Settings { budget, certify: true, ..Settings::default() });
         assert_eq!(quick.verdict, sure.verdict, "{}: {} but {}", model.name(), quick.summary, sure.summary);

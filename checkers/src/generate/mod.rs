@@ -2,7 +2,7 @@
 //! one anomaly planted. For benchmarks, fuzzing, and trying other checkers.
 //!
 //! [`registers`] makes those of registers in the form that [`crate::engine`] takes, and
-//! [`imported`] those of any of [`crate::models::ALL`]'s linearizable objects as if they had been
+//! [`imported`] those of any of [`crate::models::all`]'s linearizable objects as if they had been
 //! read from a file. Both simulate clients of an object, each operation taking effect at one
 //! moment between its invocation and its return, so a history is valid by construction. An anomaly
 //! is a moment at which the object does something else; its label is [`Label::Invalid`] only if

@@ -40,6 +40,12 @@ impl<'h> Ops<'h> {
     }
 }
 
+/// The pairs of these of which one is the `planted`. O(n).
+fn pairs_with<T>(all: &[T], planted: impl Fn(&T) -> bool) -> impl Iterator<Item = (&T, &T)> {
+    let planted = all.iter().find(|one| planted(one));
+    planted.into_iter().flat_map(move |planted| all.iter().flat_map(move |other| [(planted, other), (other, planted)]))
+}
+
 /// When it surely had taken effect; never if nobody knows that it did.
 pub(super) fn end(op: &Operation) -> u64 {
     op.completed.filter(|_| op.outcome == Outcome::Ok).map_or(u64::MAX, |end| end.index)
@@ -80,23 +86,15 @@ pub(super) fn overwritten(ops: &Ops<'_>, planted: usize, parts: fn(&Operation) -
             }
         }
     }
-    let reads = split.iter().filter(|(op, read, _)| end(op) != u64::MAX && !read.is_empty());
-    for (reader, read, _) in reads {
-        for (newer, _, written) in &split {
-            if !(std::ptr::eq(*reader, planted) || std::ptr::eq(*newer, planted)) || std::ptr::eq(*reader, *newer) {
-                continue;
-            }
-            let seen_half = read.iter().any(|cell| written.contains(cell));
-            for (register, value) in read {
-                let other = written.iter().any(|(r, v)| r == register && v != value);
-                let Some(writer) = writers.get(&(register.clone(), value.clone())) else { continue };
-                if other && precedes(writer, newer) && (precedes(newer, reader) || seen_half) {
-                    return true;
-                }
-            }
-        }
-    }
-    false
+    pairs_with(&split, |(op, ..)| std::ptr::eq(*op, planted)).any(|((reader, read, _), (newer, _, written))| {
+        let seen_half = read.iter().any(|cell| written.contains(cell));
+        let is_old = |cell: &(Value, Value)| {
+            written.iter().any(|(register, value)| *register == cell.0 && *value != cell.1)
+                && writers.get(cell).is_some_and(|writer| precedes(writer, newer))
+        };
+        let saw = end(reader) != u64::MAX && !std::ptr::eq(*reader, *newer);
+        saw && (precedes(newer, reader) || seen_half) && read.iter().any(is_old)
+    })
 }
 
 /// What an operation on one register saw and set.
@@ -163,11 +161,11 @@ pub(super) fn old_token(ops: &Ops<'_>, planted: usize) -> bool {
     others.any(|op| precedes(op, grant) || token(op) == token(grant))
 }
 
-/// A count that is not between what had surely and what can possibly have been added.
-pub(super) fn miscounted(ops: &Ops<'_>) -> bool {
+/// A count that is not between what had surely and what can possibly have been added, among the next hundred reads.
+pub(super) fn miscounted(ops: &Ops<'_>, planted: usize) -> bool {
     let amount = |op: &Operation| op.op.value.as_int().unwrap_or_default();
     let adds = || ops.possible().filter(|op| op.op.f == Function::Add);
-    ops.ok().filter(|op| op.op.f == Function::Read).any(|read| {
+    ops.ok().filter(|op| op.op.f == Function::Read && !precedes(op, ops.get(planted))).take(100).any(|read| {
         let Some(count) = result(read).and_then(Value::as_int) else { return false };
         let (mut least, mut most) = (0, 0);
         for add in adds().filter(|add| add.invoked.index < end(read)) {
@@ -189,26 +187,18 @@ pub(super) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
     };
     let adds = |op: &&Operation| op.op.f == Function::Add;
     let removes = |op: &&Operation| is(op, &["remove"]);
-    let looks = ops.ok().filter(|op| !adds(op) && !removes(op));
-    for look in looks {
-        for change in ops.ok().filter(|op| adds(op) || removes(op)) {
-            if !(std::ptr::eq(look, planted) || std::ptr::eq(change, planted)) || !precedes(change, look) {
-                continue;
-            }
-            let there = adds(&change);
-            if sees(look, &change.op.value) != Some(!there) {
-                continue;
-            }
-            let mut others = ops.possible().filter(|op| if there { removes(op) } else { adds(op) });
-            let undone = others.any(|op| {
-                op.op.value == change.op.value && end(op) > change.invoked.index && op.invoked.index < end(look)
-            });
-            if !undone {
-                return true;
-            }
-        }
-    }
-    false
+    let changes = |op: &&Operation| adds(op) || removes(op);
+    let ok: Vec<&Operation> = ops.ok().collect();
+    pairs_with(&ok, |op| std::ptr::eq(*op, planted)).any(|(look, change)| {
+        let there = adds(change);
+        let missed =
+            !changes(look) && changes(change) && precedes(change, look) && sees(look, &change.op.value) == Some(!there);
+        let mut others = ops.possible().filter(|op| if there { removes(op) } else { adds(op) });
+        let undoes = |op: &Operation| {
+            op.op.value == change.op.value && end(op) > change.invoked.index && op.invoked.index < end(look)
+        };
+        missed && !others.any(undoes)
+    })
 }
 
 /// Which of two elements that are both inside is taken first.
@@ -301,15 +291,16 @@ pub(super) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
 /// A text that lacks what had surely been appended to it.
 pub(super) fn unread_append(ops: &Ops<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
-    let gets = ops.ok().filter(|op| op.op.f == Function::Get);
+    let ok: Vec<&Operation> = ops.ok().collect();
     let contains = |get: &Operation, append: &Operation| match (result(get), &append.op.value) {
         (Some(Value::Text(text)), Value::Text(part)) => text.contains(part.as_str()),
         _ => true,
     };
-    let mut pairs = gets.flat_map(|get| ops.ok().map(move |append| (get, append)));
-    pairs.any(|(get, append)| {
-        let relevant = std::ptr::eq(get, planted) || std::ptr::eq(append, planted);
-        let lost = relevant && append.op.f == Function::Append && precedes(append, get) && !contains(get, append);
+    pairs_with(&ok, |op| std::ptr::eq(*op, planted)).any(|(get, append)| {
+        let lost = get.op.f == Function::Get
+            && append.op.f == Function::Append
+            && precedes(append, get)
+            && !contains(get, append);
         let mut puts = ops.possible().filter(|op| op.op.f == Function::Put);
         lost && !puts.any(|put| end(put) > append.invoked.index && put.invoked.index < end(get))
     })

@@ -16,8 +16,8 @@ use crate::models::multi_register::{MultiRegister, Seen, Step};
 use crate::models::set::{Set, SetOp, SetRet};
 use crate::register::{Register, RegisterOp, RegisterRet};
 
-/// Every sample, in the order of [`crate::models::ALL`].
-pub(super) static ALL: &[&dyn Maker] = &[
+/// Every sample, in the order of [`crate::models::all`].
+pub(super) const ALL: &[&dyn Maker] = &[
     &Registers { cas: false },
     &Registers { cas: true },
     &MultiRegisters,
@@ -369,8 +369,8 @@ impl Sample for Counters {
         }
     }
 
-    fn proves(&self, _: &str, ops: &Ops<'_>, _: usize) -> bool {
-        proof::miscounted(ops)
+    fn proves(&self, _: &str, ops: &Ops<'_>, planted: usize) -> bool {
+        proof::miscounted(ops, planted)
     }
 
     fn needs_unique(&self, _: &str) -> bool {

@@ -31,12 +31,14 @@ pub enum Discipline {
 pub struct Container {
     discipline: Discipline,
     items: VecDeque<i64>,
+    /// Of a bag: removals whose result nobody saw. They never end, so they take their elements only when it must be empty.
+    unseen: u32,
 }
 
 impl Container {
     /// An empty one.
     pub fn new(discipline: Discipline) -> Container {
-        Container { discipline, items: VecDeque::new() }
+        Container { discipline, items: VecDeque::new(), unseen: 0 }
     }
 
     /// Its elements: in the order in which they were put in, or ascending where the smallest is
@@ -95,6 +97,10 @@ impl SequentialSpec for Container {
                 self.items.push_front(*item);
                 return ContainerRet::Done;
             }
+            ContainerOp::Remove if self.discipline == Discipline::Bag => {
+                self.unseen += 1;
+                self.items.front().copied()
+            }
             ContainerOp::Remove if !last_first => self.items.pop_front(),
             ContainerOp::Remove | ContainerOp::RemoveBack => self.items.pop_back(),
             ContainerOp::Peek if !last_first => self.items.front().copied(),
@@ -111,6 +117,12 @@ impl SequentialSpec for Container {
                     self.items.remove(at);
                 }
                 found.is_ok()
+            }
+            (Discipline::Bag, _, ContainerRet::Taken(None)) => {
+                let Some(left) = self.unseen.checked_sub(self.items.len() as u32) else { return false };
+                self.unseen = left;
+                self.items.clear();
+                true
             }
             _ => self.invoke(op) == *ret,
         }
@@ -266,7 +278,7 @@ impl Object for Containers {
                 Ok(())
             }
             (Some(op), Known::Happened(Value::Nil)) => {
-                calls.push(Call::look(op, ContainerRet::Taken(None)));
+                calls.push(Call { op, ret: Some(ContainerRet::Taken(None)), passive: self.0 != Discipline::Bag });
                 Ok(())
             }
             (Some(op), Known::Happened(value)) => {
@@ -276,9 +288,6 @@ impl Object for Containers {
                 Ok(())
             }
             (Some(ContainerOp::Peek | ContainerOp::PeekBack), _) => Ok(()),
-            (Some(_), _) if self.0 == Discipline::Bag => {
-                Err("it may have taken any element, and nobody knows which".into())
-            }
             (Some(op), _) => {
                 calls.push(Call::new(op, None));
                 Ok(())

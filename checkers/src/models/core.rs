@@ -21,7 +21,7 @@ use crate::words;
 const LIMIT: Duration = Duration::from_secs(3);
 
 /// How many cuts are tried.
-const CUTS: usize = 64;
+pub(super) const CUTS: usize = 64;
 
 /// A core of more calls than this is looked at for one that is recent.
 const FEW: usize = 12;
@@ -118,7 +118,7 @@ fn reduced<O: Object>(
             core.calls.retain(|at| entries[*at].invoked < end(stuck));
         }
     }
-    for cut in object.cuts(entries, &core.calls).into_iter().take(CUTS) {
+    for cut in object.cuts(entries, &core.calls) {
         if let Some(less) = reduction.fails(cut) {
             core = less;
             break;
@@ -153,6 +153,10 @@ fn reduced<O: Object>(
             }
         }
         chunk /= 2;
+    }
+    // Of the classes that are left, what only looks can go by itself.
+    for at in core.calls.clone().into_iter().filter(|at| entries[*at].passive).take(LISTED) {
+        core = reduction.fails(without(&core.calls, vec![at])).unwrap_or(core);
     }
     core
 }

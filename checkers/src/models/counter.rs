@@ -1,13 +1,17 @@
 //! Counters.
 
+use std::hash::{Hash, Hasher};
+
 use duress_history::formats::{Function, Known, Operation, Value};
 use stateright::semantics::SequentialSpec;
 
-use super::cannot;
 use super::judgements::says_added;
 use super::object::{Call, Entries, Object};
 use super::proofs::{self, Proof};
 use super::values::Values;
+use super::{cannot, forward};
+use crate::budget::Deadline;
+use crate::wgl::{self, Outcome};
 
 /// A counter and its count. Wide enough for any number of additions that fit in memory.
 ///
@@ -63,6 +67,72 @@ impl SequentialSpec for Counter {
     }
 }
 
+/// A counter that only rises, and knows what will be read of it: it never passes a count that somebody has yet to see.
+#[derive(Clone, Eq)]
+struct Rising<'r> {
+    count: i128,
+    /// Ascending. Within one search its length says what it is.
+    unseen: &'r [i128],
+}
+
+impl PartialEq for Rising<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        (self.count, self.unseen.len()) == (other.count, other.unseen.len())
+    }
+}
+
+impl Hash for Rising<'_> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.count, self.unseen.len()).hash(hasher);
+    }
+}
+
+impl SequentialSpec for Rising<'_> {
+    type Op = CounterOp;
+    type Ret = CounterRet;
+
+    /// Only adds of unknown outcome come here. One that would go too far has no effect, so the search leaves it out.
+    fn invoke(&mut self, op: &CounterOp) -> CounterRet {
+        self.is_valid_step(op, &CounterRet::Done);
+        CounterRet::Done
+    }
+
+    fn is_valid_step(&mut self, op: &CounterOp, ret: &CounterRet) -> bool {
+        match (*op, *ret, self.unseen) {
+            (CounterOp::Add(amount), _, [next, ..]) if self.count + i128::from(amount) > *next => return false,
+            (CounterOp::Add(amount), ..) => self.count += i128::from(amount),
+            (CounterOp::Read, CounterRet::Count(seen), [_, rest @ ..]) if seen == self.count => self.unseen = rest,
+            _ => return false,
+        }
+        true
+    }
+}
+
+/// What is soon known of calls among which some have an unknown outcome: the search would try every sum of those at
+/// every dead end.
+fn shortcut(entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize) -> Option<Outcome> {
+    if entries.iter().all(|entry| entry.returned.is_some()) || entries.iter().any(|entry| entry.op == CounterOp::Forget)
+    {
+        return None;
+    }
+    if let Some(proof) = proofs::counter(entries) {
+        return proof.outcome(entries);
+    }
+    let mut unseen = Vec::new();
+    for entry in entries {
+        match (entry.op, entry.returned) {
+            (CounterOp::Add(..0), _) => return None,
+            (_, Some((_, CounterRet::Count(count)))) => unseen.push(count),
+            _ => {}
+        }
+    }
+    unseen.sort_unstable();
+    let rising = Rising { count: 0, unseen: &unseen };
+    // It looks ahead, so it can't tell at which return a history fails.
+    Some(wgl::search_until(rising, entries, deadline, memory_bytes.min(forward::FIRST_TRY)))
+        .filter(|outcome| matches!(outcome, Outcome::Linearizable { .. }))
+}
+
 /// Counters, one per key, zero at first.
 pub(crate) struct Counters;
 
@@ -92,6 +162,11 @@ impl Object for Counters {
 
     fn proof(&self, entries: &Entries<Counter>) -> Option<Proof> {
         proofs::counter(entries)
+    }
+
+    fn search(&self, entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
+        shortcut(entries, deadline, memory_bytes)
+            .unwrap_or_else(|| forward::either(self.initial(), entries, deadline, memory_bytes, certify))
     }
 
     fn learns(&self) -> bool {

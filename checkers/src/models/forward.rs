@@ -17,7 +17,7 @@ use crate::budget::Deadline;
 use crate::wgl::{self, Entry, Limit, Outcome};
 
 /// The memory, in bytes, that a depth-first search may use before it gives way to a forward one.
-const FIRST_TRY: usize = 64 << 20;
+pub(super) const FIRST_TRY: usize = 64 << 20;
 
 /// How many configurations are followed up between two looks at the clock.
 const CLOCK_INTERVAL: u32 = 256;

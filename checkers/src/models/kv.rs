@@ -8,6 +8,7 @@ use duress_history::formats::{Function, Known, Operation, Value};
 use smol_str::SmolStr;
 use stateright::semantics::SequentialSpec;
 
+use super::core::CUTS;
 use super::object::{Call, Entries, Object};
 use super::values::Values;
 use super::{cannot, forward};
@@ -112,7 +113,7 @@ impl Object for KeyValue {
             };
             Some(calls.iter().copied().filter(after).collect())
         };
-        puts.filter_map(cut).collect()
+        puts.filter_map(cut).take(CUTS).collect()
     }
 
     /// Gets go alone; so does an append of unknown outcome whose text nobody read: if it happened, a

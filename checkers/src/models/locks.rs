@@ -6,6 +6,7 @@ use duress_history::formats::{Function, Known, Operation, Value};
 use stateright::semantics::SequentialSpec;
 
 use super::cannot;
+use super::core::CUTS;
 use super::object::{Call, Entries, Object};
 use super::proofs::{self, Proof};
 use super::values::Values;
@@ -276,14 +277,14 @@ impl Object for Locks {
         for (place, at) in calls.iter().enumerate() {
             let entry = &entries[*at];
             if held == 0 && latest < entry.invoked && place > 0 {
-                cuts.push(calls[place..].to_vec());
+                cuts.push(&calls[place..]);
             }
             held += if matches!(entry.op, LockOp::Acquire(_)) { 1 } else { -1 };
             latest = latest.max(entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end));
         }
-        cuts.reverse();
+        let cuts = cuts.into_iter().rev().take(CUTS).map(<[usize]>::to_vec);
         // Tokens must go on from where they were.
-        if self.0 == Discipline::Fenced { Vec::new() } else { cuts }
+        if self.0 == Discipline::Fenced { Vec::new() } else { cuts.collect() }
     }
 
     /// Where a lock has owners, a hold goes as a whole, from the acquire to the last release: nobody

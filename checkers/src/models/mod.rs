@@ -1,8 +1,8 @@
 //! What any history can be judged against, by name.
 //!
 //! A model is a [`Judge`] of histories whoever made them, values as they were written.
-//! `duress check PATH --model NAME` finds it in [`ALL`]; adding one means a module here and a line
-//! there. [`crate::ALL`] has the judges of whole runs besides. Operations that a model has no meaning for make the report unknown, with the
+//! `duress check PATH --model NAME` finds it in [`all`]; adding one means a module here and a line
+//! there. [`crate::all`] has the judges of whole runs besides. Operations that a model has no meaning for make the report unknown, with the
 //! line of the first of them: they are never passed over in silence.
 //!
 //! Linearizable objects are [`object::Object`]s: a sequential specification, and how operations of
@@ -36,7 +36,13 @@ use self::transactions::Transactions;
 use crate::{Judge, Report, Run};
 
 /// Every model, in the order in which they are listed.
-pub static ALL: &[&dyn Judge] = &[
+#[inline(never)]
+pub fn all() -> &'static [&'static dyn Judge] {
+    ALL
+}
+
+// No static: all that one leads to would be compiled once more for this crate's unit tests, which takes minutes.
+const ALL: &[&dyn Judge] = &[
     &registers::Judged(registers::Registers { cas: false }),
     &registers::Judged(registers::Registers { cas: true }),
     &Linearizable(versioned::VersionedRegisters),
@@ -101,7 +107,7 @@ fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) ->
 
 /// The model of a name.
 pub fn named(name: &str) -> Option<&'static dyn Judge> {
-    ALL.iter().copied().find(|model| model.name() == name)
+    all().iter().copied().find(|model| model.name() == name)
 }
 
 /// An operation that a model doesn't have.

@@ -1,15 +1,17 @@
 //! Several registers that are read and written together, atomically.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use duress_history::formats::{Function, Known, Operation, Value};
 use stateright::semantics::SequentialSpec;
 
-use super::cannot;
 use super::object::{Call, Entries, Object, Part};
 use super::proofs::{self, Proof, View};
 use super::values::{NIL, Values};
+use super::{cannot, forward};
+use crate::budget::Deadline;
 use crate::register::{RegisterOp, RegisterRet};
+use crate::wgl::{Entry, Outcome};
 
 /// Registers and what they hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -208,6 +210,35 @@ impl Object for MultiRegisters {
         })
     }
 
+    fn search(
+        &self,
+        entries: &Entries<MultiRegister>,
+        deadline: Deadline,
+        memory_bytes: usize,
+        certify: bool,
+    ) -> Outcome {
+        let search = |entries| forward::either(self.initial(), entries, deadline, memory_bytes, certify);
+        if entries.iter().all(|entry| entry.returned.is_some())
+            || entries.iter().any(|entry| entry.op == [Step::Forget])
+        {
+            return search(entries);
+        }
+        if let Some(outcome) = self.proof(entries).and_then(|proof| proof.outcome(entries)) {
+            return outcome;
+        }
+        let (settled, origins) = settled(entries);
+        match search(&settled) {
+            Outcome::Linearizable { order } => {
+                Outcome::Linearizable { order: order.into_iter().map(|at| origins[at].call).collect() }
+            }
+            Outcome::NotLinearizable { stuck } => Outcome::NotLinearizable { stuck: origins[stuck].ends_with },
+            Outcome::Unknown { valid_up_to, limit } => {
+                let added = origins.iter().filter(|origin| origin.call != origin.ends_with).count();
+                Outcome::Unknown { valid_up_to: valid_up_to.saturating_sub(added), limit }
+            }
+        }
+    }
+
     /// Registers that no operation touches together can be judged apart.
     fn split(&self, part: Part<MultiRegister>) -> Vec<Part<MultiRegister>> {
         let register = |step: &Step| match step {
@@ -233,6 +264,48 @@ impl Object for MultiRegisters {
         }
         parts
     }
+}
+
+/// Which call of the history a settled one is, and whose return it has.
+struct Origin {
+    call: usize,
+    ends_with: usize,
+}
+
+/// The same calls with fewer of unknown outcome. One whose writes nobody saw is left out. One that alone wrote a value
+/// has happened by the time that somebody has seen it.
+fn settled(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, Seen>>, Vec<Origin>) {
+    // For each write: how often it is there, and the first return of a call that saw its value.
+    let mut writes: HashMap<Step, (usize, Option<(u64, usize)>)> = HashMap::new();
+    for (at, entry) in entries.iter().enumerate() {
+        let mut said = entry.returned.iter().flat_map(|(end, seen)| seen.iter().map(|value| (*end, *value)));
+        for step in &entry.op {
+            let Step::Read(register) = step else {
+                writes.entry(*step).or_default().0 += 1;
+                continue;
+            };
+            if let Some((end, Some(value))) = said.next() {
+                let (_, first) = writes.entry(Step::Write(*register, value)).or_default();
+                *first = first.filter(|(sooner, _)| *sooner <= end).or(Some((end, at)));
+            }
+        }
+    }
+    let settle = |(call, entry): (usize, &Entry<Vec<Step>, Seen>)| {
+        let (mut entry, mut ends_with) = (entry.clone(), call);
+        if entry.returned.is_none() {
+            let own = || entry.op.iter().filter_map(|step| writes.get_key_value(step));
+            own().find(|(_, (_, seen))| seen.is_some())?;
+            let alone = own().filter(|(step, (count, _))| *count == 1 && !matches!(step, Step::Write(_, NIL)));
+            if let Some((end, by)) =
+                alone.filter_map(|(_, (_, seen))| *seen).min().filter(|(end, _)| *end > entry.invoked)
+            {
+                let reads = entry.op.iter().filter(|step| matches!(step, Step::Read(_))).count();
+                (entry.returned, ends_with) = (Some((end, vec![None; reads])), by);
+            }
+        }
+        Some((entry, Origin { call, ends_with }))
+    };
+    entries.iter().enumerate().filter_map(settle).unzip()
 }
 
 /// Disjoint sets of registers.

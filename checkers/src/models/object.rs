@@ -186,7 +186,7 @@ pub(crate) trait Object: Send + Sync {
     }
 
     /// Subsets of some calls that have no order only if those have none, the smallest first: what
-    /// remains if all that was over before something that determines the state is left out.
+    /// remains if all that was over before something that determines the state is left out. At most [`core::CUTS`].
     fn cuts(&self, _entries: &Entries<Self::Spec>, _calls: &[usize]) -> Vec<Vec<usize>> {
         Vec::new()
     }

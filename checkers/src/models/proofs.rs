@@ -1,7 +1,7 @@
 //! Short proofs that calls have no order, for objects of which no call can be left out singly: in a chain
 //! of cas, or of acquires and releases, each needs all before it. What contradicts itself there is often
 //! seen at once all the same: a value that was overwritten before it was read, more acquires than
-//! releases. A proof is never needed for a verdict; it only tells one.
+//! releases. Mostly a proof only tells a verdict; where calls of unknown outcome make searches long, it gives one.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::locks::{Lock, LockOp};
 use super::object::Entries;
 use super::values::NIL;
 use crate::register::{Register, RegisterOp, RegisterRet};
-use crate::wgl::Entry;
+use crate::wgl::{Entry, Outcome};
 
 /// Calls that have no order by themselves, and why, in words.
 pub(crate) struct Proof {
@@ -27,10 +27,19 @@ impl Proof {
         calls.dedup();
         Proof { calls, why: why.into() }
     }
+
+    /// What a search would come to, by the last return of these calls at the latest.
+    pub(super) fn outcome<O, R>(&self, entries: &[Entry<O, R>]) -> Option<Outcome> {
+        let ends = self.calls.iter().filter_map(|at| Some((entries[*at].returned.as_ref()?.0, *at)));
+        ends.max().map(|(_, stuck)| Outcome::NotLinearizable { stuck })
+    }
 }
 
-/// Longer histories of locks and counters are not looked through for a proof: that takes quadratic time.
+/// In longer histories of locks not every call is tried as a proof's beginning: that takes quadratic time.
 const LONGEST: usize = 4_000;
+
+/// So many calls before the first that is wrong, counted from the start, are looked at for a shorter proof.
+const NEAR: usize = 96;
 
 /// No more calls than this are a short proof.
 const SHORT: usize = 12;
@@ -146,22 +155,12 @@ pub(super) fn side_by_side<'e, O: 'e, R: 'e>(
 }
 
 /// Of a lock that anyone may release: between two moments it was taken at least two times more often than
-/// it can have been released, or released more often than it can have been taken. O(n²).
+/// it can have been released, or released more often than it can have been taken.
 pub(super) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
-    if entries.len() > LONGEST {
-        return None;
-    }
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let takes = |at: usize| matches!(entries[at].op, LockOp::Acquire(_));
-    let mut moments: Vec<(u64, bool, usize)> = Vec::new();
-    for (at, entry) in entries.iter().enumerate() {
-        moments.push((entry.invoked, false, at));
-        moments.extend((end(at) != NEVER).then_some((end(at), true, at)));
-    }
-    moments.sort_unstable();
-    let mut best: Option<(usize, u64, u64, bool)> = None;
-    let starts = moments.iter().filter(|(_, returns, _)| !returns).map(|(from, ..)| *from);
-    for from in std::iter::once(0).chain(starts) {
+    let moments = moments(entries);
+    let since = |from: u64| {
         // [releases, acquires]: those that surely took effect since, and those that may have.
         let (mut sure, mut may) = ([0i64; 2], [0i64; 2]);
         for at in (0..entries.len()).filter(|at| entries[*at].invoked < from && end(*at) >= from) {
@@ -181,14 +180,15 @@ pub(super) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
             let least_given = if from == 0 { 1 } else { 2 };
             if taken >= 2 || given >= least_given {
                 let size = (sure[usize::from(taken >= 2)] + may[usize::from(taken < 2)]) as usize;
-                if best.is_none_or(|(least, ..)| size < least) {
-                    best = Some((size, from, *now, taken >= 2));
-                }
-                break;
+                return Some((size, from, *now, taken >= 2));
             }
         }
-    }
-    let (_, from, to, taken) = best?;
+        None
+    };
+    let whole = since(0);
+    let (until, most) = if entries.len() > LONGEST { (whole?.2, NEAR) } else { (NEVER, LONGEST) };
+    let starts = moments.iter().rev().filter(|(from, returns, _)| !returns && *from < until).take(most);
+    let (_, from, to, taken) = starts.filter_map(|(from, ..)| since(*from)).chain(whole).min()?;
     let of = |at: &usize| match takes(*at) == taken {
         true => entries[*at].invoked >= from && end(*at) <= to,
         false => entries[*at].invoked <= to && end(*at) >= from,
@@ -209,11 +209,8 @@ pub(super) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
     Some(Proof::new(calls, why))
 }
 
-/// Of a counter: a read beyond what can have been added since it began, or since an earlier read. O(n²).
+/// Of a counter: a read beyond what can have been added since it began, or since an earlier read. O(n log n).
 pub(super) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
-    if entries.len() > LONGEST {
-        return None;
-    }
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let count = |at: usize| match &entries[at].returned {
         Some((end, CounterRet::Count(count))) => Some((*end, at, *count)),
@@ -221,13 +218,13 @@ pub(super) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
     };
     let mut reads: Vec<(u64, usize, i128)> = (0..entries.len()).filter_map(count).collect();
     reads.sort_unstable();
-    let between = |first: Option<&(u64, usize, i128)>, last: &(u64, usize, i128)| {
+    let between = |first: Option<&(u64, usize, i128)>, last: &(u64, usize, i128), among: &[usize]| {
         let (from_sure, from_may, base) =
             first.map_or((0, 0, 0), |(end, at, count)| (*end, entries[*at].invoked, *count));
         let (to_sure, to_may) = (entries[last.1].invoked, last.0);
         let (mut low, mut high) = (base, base);
         let mut adds = Vec::new();
-        for (at, entry) in entries.iter().enumerate() {
+        for (at, entry) in among.iter().map(|at| (*at, &entries[*at])) {
             let CounterOp::Add(amount) = entry.op else { continue };
             let amount = i128::from(amount);
             let sure = (first.is_none() || entry.invoked > from_sure) && end(at) < to_sure;
@@ -256,18 +253,48 @@ pub(super) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
         let why = format!("{} was read{since} where {can} was possible", last.2);
         Some(Proof::new(first.map(|(_, at, _)| *at).into_iter().chain(adds).chain([last.1]), why))
     };
-    let last = reads.iter().position(|read| between(None, read).is_some());
-    let whole = last.and_then(|at| between(None, &reads[at]));
-    let mut best = whole;
+    let last = first_miscount(entries).and_then(|wrong| reads.iter().position(|read| read.1 == wrong));
+    let mut among: Vec<usize> = (0..entries.len()).collect();
+    let whole = last.and_then(|at| between(None, &reads[at], &among));
     let until = last.map_or(reads.len(), |at| at + 1);
-    for (number, read) in reads.iter().enumerate().take(until).rev().take(SHORT * 4) {
-        for first in reads[..number].iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(SHORT) {
-            if let Some(proof) = between(Some(first), read)
-                && best.as_ref().is_none_or(|best| proof.calls.len() < best.calls.len())
-            {
-                best = Some(proof);
+    let near = &reads[until.saturating_sub(NEAR)..until];
+    let (from, to) = (near.iter().map(|read| entries[read.1].invoked).min()?, near.last()?.0);
+    among.retain(|at| end(*at) >= from && entries[*at].invoked <= to);
+    let shorter = near.iter().rev().take(NEAR / 2).flat_map(|read| {
+        let before = near.iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(SHORT);
+        before.filter_map(|first| between(Some(first), read, &among))
+    });
+    whole.into_iter().chain(shorter).min_by_key(|proof| proof.calls.len())
+}
+
+/// The first read to return that is beyond what can have been added since the start.
+fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
+    // Sums of what is added and of what is taken away: by calls that have begun, and by those that are over.
+    let (mut begun, mut over) = ([0i128; 2], [0i128; 2]);
+    let mut sure_at_call = BTreeMap::new();
+    for (_, returns, at) in moments(entries) {
+        match (entries[at].op, returns, entries[at].returned) {
+            (CounterOp::Add(amount), false, _) => begun[usize::from(amount < 0)] += i128::from(amount),
+            (CounterOp::Add(amount), true, _) => over[usize::from(amount < 0)] += i128::from(amount),
+            (_, true, Some((_, CounterRet::Count(count)))) => {
+                let [added, taken]: [i128; 2] = sure_at_call.remove(&at)?;
+                if !(added + begun[1]..=begun[0] + taken).contains(&count) {
+                    return Some(at);
+                }
             }
+            _ => _ = sure_at_call.insert(at, over),
         }
     }
-    best
+    None
+}
+
+/// All invocations and returns, in order: when, whether it is a return, and of which call.
+fn moments<O, R>(entries: &[Entry<O, R>]) -> Vec<(u64, bool, usize)> {
+    let mut moments = Vec::with_capacity(entries.len() * 2);
+    for (at, entry) in entries.iter().enumerate() {
+        moments.push((entry.invoked, false, at));
+        moments.extend(entry.returned.as_ref().map(|(end, _)| (*end, true, at)));
+    }
+    moments.sort_unstable();
+    moments
 }

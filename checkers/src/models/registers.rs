@@ -10,6 +10,7 @@ use duress_history::formats::{Function, Known, Operation, Value};
 use duress_history::registers::{History, PENDING};
 use duress_plug::{Opt, Opts};
 
+use super::core::CUTS;
 use super::object::{self, Call, CallOf, Entries, Linearizable, Object};
 use super::proofs::{self, Proof};
 use super::values::{NIL, Values};
@@ -260,7 +261,8 @@ impl Object for Registers {
         engine::search_until(NIL, entries, deadline, memory_bytes, certify)
     }
 
-    /// After a write that nothing else overlaps, nothing matters that was over before it.
+    /// After a write that nothing else overlaps, nothing matters that was over before it. But writes of what is
+    /// read later stay: without them a stale read would look like one from nowhere.
     fn cuts(&self, entries: &Entries<Register<u32>>, calls: &[usize]) -> Vec<Vec<usize>> {
         let (mut cuts, mut pending, mut latest) = (Vec::new(), Vec::new(), 0);
         for (place, at) in calls.iter().enumerate() {
@@ -271,12 +273,25 @@ impl Object for Registers {
             };
             let alone = latest < entry.invoked && calls.get(place + 1).is_none_or(|next| *end < entries[*next].invoked);
             if alone && place > pending.len() && matches!(entry.op, RegisterOp::Write(_)) {
-                cuts.push(pending.iter().chain(&calls[place..]).copied().collect());
+                cuts.push((place, pending.len()));
             }
             latest = latest.max(*end);
         }
-        cuts.reverse();
-        cuts
+        let cut = |(place, open): (usize, usize)| {
+            let mut cut = [&pending[..open], &calls[place..]].concat();
+            let read = |at: &usize| match entries[*at].returned {
+                Some((_, RegisterRet::Value(value))) => Some(value),
+                _ => None,
+            };
+            let mut unexplained: HashSet<u32> = cut.iter().filter_map(read).collect();
+            let mut explains =
+                |at: usize| matches!(&entries[at].op, RegisterOp::Write(value) if unexplained.remove(value));
+            cut.iter().for_each(|at| _ = explains(*at));
+            cut.extend(calls[..place].iter().rev().filter(|at| explains(**at)));
+            cut.sort_unstable();
+            cut
+        };
+        cuts.into_iter().rev().take(CUTS).map(cut).collect()
     }
 
     /// Reads go alone. Where there is no cas, all that is about one value goes together: what

@@ -95,7 +95,7 @@ fn a_run_and_its_file_get_the_same_verdict() {
                 read(&text, &options).expect("what was written can be read")
             };
             let files: Vec<Imported> = [Format::Edn, Format::Json].into_iter().map(again).collect();
-            for one in models::ALL {
+            for one in models::all() {
                 let live = one.judge(&run, &Settings::default());
                 invalid += u32::from(live.verdict == Verdict::Invalid);
                 for file in &files {

@@ -1,6 +1,6 @@
 //! Every model against the naive search, on very many tiny histories. `DURESS_FUZZ` sets how many.
 
-use duress_checkers::models::ALL;
+use duress_checkers::models;
 use duress_checkers::{Class, Report, Run, Settings, Verdict};
 use duress_history::formats::Imported;
 use duress_seed::Seed;
@@ -59,7 +59,7 @@ fn compare(model: &str, seeds: std::ops::Range<u64>) -> [u64; 4] {
 }
 
 fn fuzz(model: &str, at_least_monitored: u64) {
-    let share = count() / ALL.len() as u64;
+    let share = count() / models::all().len() as u64;
     let counts = compare(model, first()..first() + share);
     println!(
         "{model}: searched {} valid, {} invalid; monitored {} valid, {} invalid",
@@ -103,6 +103,9 @@ agree! {
     queues "queue" 5;
     stacks "stack" 5;
     priority_queues "priority-queue" 5;
+    max_priority_queues "max-priority-queue" 3;
+    deques "deque" 0;
+    bags "bag" 3;
     logs "append-log" 0;
     key_values "kv" 0;
 }

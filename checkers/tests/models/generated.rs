@@ -74,6 +74,25 @@ fn few_operations_show_a_stale_read_where_values_repeat() {
 }
 
 #[test]
+fn long_histories_have_short_stories() {
+    for (model, anomaly) in [("register", "stale-read"), ("counter", "lost-update"), ("mutex", "double-grant")] {
+        let request = Request { operations: 20_000, clients: 2, anomaly: Some(anomaly.into()), ..Request::default() };
+        let history = imported(model, Seed(1), &request).expect("the model is known").history;
+        let report = judge(model, &history, false);
+        assert!((2..=12).contains(&report.core.len()), "{model}: {}", report.summary);
+    }
+}
+
+#[test]
+fn many_timeouts_leave_no_doubt() {
+    for model in ["multi-register", "counter"] {
+        let request = Request { operations: 2_000, indeterminate: 0.05, ..Request::default() };
+        let history = imported(model, Seed(1), &request).expect("the model is known").history;
+        assert_eq!(judge(model, &history, true).verdict, Verdict::Valid, "{model}");
+    }
+}
+
+#[test]
 fn a_history_is_a_function_of_its_seed() {
     for model in models() {
         let request = Request { operations: 100, keys: 2, indeterminate: 0.05, ..Request::default() };

@@ -93,26 +93,30 @@ pub(crate) fn answer(
         ("set", "remove") => Value::Bool(state.cells.remove(argument).is_some()),
         ("set", "contains") => Value::Bool(state.cells.contains_key(argument)),
         ("set", "read") => Value::Set(state.cells.keys().cloned().collect()),
-        ("queue", "enqueue") | ("stack", "push") | ("append-log", "append") => {
+        ("queue", "enqueue") | ("stack", "push") | ("deque", "push-back") | ("append-log", "append") => {
             state.list.push(argument.clone());
             match model {
                 "append-log" => Value::Vector(vec![Value::Int(state.list.len() as i64 - 1), argument.clone()]),
                 _ => argument.clone(),
             }
         }
-        ("priority-queue", "insert") => {
+        ("deque", "push-front") => {
+            state.list.insert(0, argument.clone());
+            argument.clone()
+        }
+        ("deque", "peek-front") | ("bag", "peek") => nil_if_none(state.list.first().cloned()),
+        ("deque", "peek-back") | ("max-priority-queue", "peek") => nil_if_none(state.list.last().cloned()),
+        ("priority-queue" | "max-priority-queue" | "bag", "insert") => {
             state.list.push(argument.clone());
             state.list.sort();
             argument.clone()
         }
-        ("queue", "dequeue") | ("priority-queue", "extract-min") => {
-            if state.list.is_empty() {
-                Value::Nil
-            } else {
-                state.list.remove(0)
-            }
+        ("queue", "dequeue") | ("priority-queue", "extract-min") | ("deque", "pop-front") | ("bag", "take") => {
+            if state.list.is_empty() { Value::Nil } else { state.list.remove(0) }
         }
-        ("stack", "pop") => nil_if_none(state.list.pop()),
+        ("stack", "pop") | ("deque", "pop-back") | ("max-priority-queue", "extract-max") => {
+            nil_if_none(state.list.pop())
+        }
         ("append-log", "read") => Value::Vector(state.list.clone()),
         ("append-log", "get") => nil_if_none(state.list.get(usize::try_from(argument.as_int()?).ok()?).cloned()),
         ("kv", "get") => Value::Text(state.text.as_str().into()),
@@ -147,7 +151,7 @@ pub(crate) fn step(model: &str, state: &State, operation: &Operation, result: Op
     let fits = match (model, name) {
         // Their results don't count.
         (_, "write" | "put" | "enqueue" | "push" | "insert" | "acquire" | "release" | "cas") => true,
-        ("counter", "add") | ("kv", "append") => true,
+        ("counter", "add") | ("kv", "append") | ("deque", "push-front" | "push-back") => true,
         // These may or may not say more.
         ("set", "add" | "remove") if !matches!(said, Value::Bool(_)) => true,
         ("append-log", "append") if said.as_sequence().is_none() => true,
@@ -204,6 +208,14 @@ fn order(
     let Some(first_return) = remaining().filter_map(|(_, c)| c.end).min() else { return true };
     if !dead.insert((left, state.clone())) {
         return false;
+    }
+    // Any element of a bag may be the next.
+    if model == "bag" && state.list.len() > 1 {
+        let mut turned = state.clone();
+        turned.list.rotate_left(1);
+        if order(model, candidates, left, &turned, dead) {
+            return true;
+        }
     }
     remaining().filter(|(_, c)| c.operation.invoked.index < first_return).any(|(at, c)| {
         let result = c.operation.result.as_ref().filter(|_| c.end.is_some());

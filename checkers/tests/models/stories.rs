@@ -1,6 +1,6 @@
 //! What reports say to people: in words, with the lines of the input.
 
-use duress_checkers::models::{ALL, named};
+use duress_checkers::models::{self, named};
 use duress_checkers::{Budget, Class, Report, Run, Settings, Verdict};
 use duress_history::formats::{Options, read};
 
@@ -131,7 +131,7 @@ fn an_operation_without_a_meaning_is_named_by_its_line() {
 
 #[test]
 fn a_history_that_says_nothing_is_unknown() {
-    for model in ALL.iter().filter(|model| model.name().ends_with("register")) {
+    for model in models::all().iter().filter(|model| model.name().ends_with("register")) {
         let function = if model.name() == "multi-register" { "txn [[:r 1 nil]]" } else { "read nil" };
         let report = judge(model.name(), &format!("0 invoke {function}\n0 info {function}"));
         assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)), "{report:?}");

@@ -54,11 +54,16 @@ fn call(model: &str, draws: &Draws, n: u64, held: bool) -> (Function, Value) {
         ("stack", 4..) => ("pop", Value::Nil),
         ("stack", _) => ("push", int(21)),
         ("priority-queue", 4..) => ("extract-min", Value::Nil),
-        ("priority-queue", _) if draws.below(&[4], 2) == 0 => {
+        ("bag" | "max-priority-queue", 7) if draws.below(&[6], 3) == 0 => ("peek", Value::Nil),
+        ("bag", 4..) => ("take", Value::Nil),
+        ("deque", 4..) => (["pop-front", "pop-back", "peek-front", "peek-back"][draw as usize - 4], Value::Nil),
+        ("deque", _) => (["push-front", "push-back"][draw as usize % 2], int(21)),
+        ("max-priority-queue", 4..) => ("extract-max", Value::Nil),
+        ("priority-queue" | "max-priority-queue", _) if draws.below(&[4], 2) == 0 => {
             // Each once, in no order.
             ("insert", Value::Int((draws.below(&[28, n], 50) * 16 + n) as i64))
         }
-        ("priority-queue", _) => ("insert", int(21)),
+        ("priority-queue" | "max-priority-queue" | "bag", _) => ("insert", int(21)),
         ("append-log", 0..=3) => ("append", int(21)),
         ("append-log", 4 | 5) => ("get", Value::Int(draws.below(&[29, n], 4) as i64)),
         ("append-log", _) => ("read", Value::Nil),
@@ -77,8 +82,11 @@ fn corrupted(model: &str, function: &Function, result: &Value, draws: &Draws, n:
         ("counter", _) if !function.reads() => result.clone(),
         // Nor are tokens, and 0 is none.
         ("mutex" | "owned-mutex" | "reentrant-mutex", _) => result.clone(),
+        ("bag", Value::Int(_)) if function.name() == "take" && draw > 0 => Value::Nil,
         (_, Value::Int(int)) => Value::Int(int + if draw.is_multiple_of(2) { 1 } else { -1 }),
-        ("queue" | "stack" | "priority-queue", Value::Nil) => Value::Int(draw as i64 + 1),
+        ("queue" | "stack" | "priority-queue" | "max-priority-queue" | "deque" | "bag", Value::Nil) => {
+            Value::Int(draw as i64 + 1)
+        }
         ("append-log", Value::Nil) => Value::Int(draw as i64 + 1),
         ("append-log", Value::Vector(items)) if *function == Function::Append => {
             Value::Vector(vec![Value::Int(draw as i64), items[1].clone()])

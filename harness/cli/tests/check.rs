@@ -178,7 +178,7 @@ fn documented_models_are_those_there_are() {
     let (before, rest) = text.split_once("<!-- models -->\n").unwrap();
     let (_, after) = rest.split_once("<!-- /models -->").unwrap();
     let mut table = String::from("| `--model` | what it knows |\n|---|---|\n");
-    for model in models::ALL {
+    for model in models::all() {
         table.push_str(&format!("| `{}` | {} |\n", model.name(), model.about().replace('|', "\\|")));
     }
     let fresh = format!("{before}<!-- models -->\n{table}<!-- /models -->{after}");

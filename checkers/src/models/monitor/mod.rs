@@ -13,7 +13,7 @@
 //! happened as late as that; otherwise it can be left out. Removals can be left out too if there
 //! is an order without them; if there is none, they may have taken something that nobody else took,
 //! so first only what others took counts against an order. If that has one, they are given what is left, the earliest
-//! removal the element that was inside first. In a queue nothing else could do better: the sooner an element
+//! removal the element that was inside first. In a queue or bag nothing else could do better: the sooner an element
 //! is inside, the sooner it is in the way. Of other containers no answer is given unless that leads to an order.
 
 mod cover;
@@ -121,7 +121,7 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
             found = contradiction(&history.items);
             match (&mut found, discipline) {
                 (None, _) => {}
-                (Some((calls, rule)), Discipline::Queue) => {
+                (Some((calls, rule)), Discipline::Queue | Discipline::Bag) => {
                     calls.extend(handed);
                     *rule = "more elements are gone than calls of unknown outcome can have taken by then";
                 }

@@ -275,7 +275,7 @@ impl Guess {
         let models: Vec<_> = kinds.iter().filter_map(|kind| kind.iter().find_map(|name| models::named(name))).collect();
         if models.is_empty() {
             let functions: Vec<&str> = look.functions.iter().copied().take(10).collect();
-            let names: Vec<&str> = models::ALL.iter().map(|model| model.name()).collect();
+            let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
             return Err(format!(
                 "no model is known for operations such as {}; choose one by --model: {}",
                 functions.join(", "),
