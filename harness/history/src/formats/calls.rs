@@ -40,6 +40,9 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
         }
         let indent = line.len() - line.trim_start().len();
         let entry = match parts(line.trim_start()) {
+            Some((_, rest, at)) if rest.contains("] call ") || rest.contains("] return") => {
+                Err(Fault::new(start + indent + at, "another call or return follows; each needs a line of its own"))
+            }
             Some((name, rest, at)) => entry(name, rest, start + indent + at, &object, &mut open),
             None => Err(Fault::new(start, "a line must be [1] call method(value) or [1] return value")),
         };

@@ -16,7 +16,7 @@ pub fn detect(bytes: &[u8]) -> Format {
         match rest.first() {
             Some(b',') => rest = &rest[1..],
             Some(b';') => {
-                let end = rest.iter().position(|b| *b == b'\n').unwrap_or(rest.len());
+                let end = rest.iter().position(|b| matches!(b, b'\n' | b'\r')).unwrap_or(rest.len());
                 rest = &rest[end..];
             }
             _ => break,
@@ -46,7 +46,7 @@ pub fn detect(bytes: &[u8]) -> Format {
             if keyed && function { Format::Porcupine } else { Format::Edn }
         }
         _ if log::is_marked(rest) => Format::JepsenLog,
-        _ if rest.split(|b| *b == b'\n').any(log::is_bare) => Format::HistoryText,
+        _ if rest.split(|b| matches!(b, b'\n' | b'\r')).any(log::is_bare) => Format::HistoryText,
         _ => Format::Edn,
     }
 }
@@ -54,7 +54,7 @@ pub fn detect(bytes: &[u8]) -> Format {
 /// The format of texts that are no EDN though they may begin like it, by their first line that is no
 /// comment.
 fn by_first_line(text: &[u8]) -> Option<Format> {
-    let mut lines = text.split(|b| *b == b'\n').map(<[u8]>::trim_ascii);
+    let mut lines = text.split(|b| matches!(b, b'\n' | b'\r')).map(<[u8]>::trim_ascii);
     let line = lines.find(|line| !line.is_empty() && (line[0] != b'#' || matches!(line.get(1), Some(b'{' | b'_'))))?;
     let line = std::str::from_utf8(line).ok()?;
     match line {
@@ -84,7 +84,7 @@ fn names(text: &[u8]) -> Vec<&str> {
 
 /// Whether the first line is an event of our own that no operation map looks like.
 fn is_own(text: &[u8]) -> bool {
-    let line = text.split(|b| *b == b'\n').next().unwrap_or_default();
+    let line = text.split(|b| matches!(b, b'\n' | b'\r')).next().unwrap_or_default();
     [&b"\"header\""[..], b"\"complete\"", b"\"fault\"", b"\"evidence\"", b"\"observation\"", b"\"phase\""]
         .iter()
         .any(|kind| contains(line, &[b"\"type\":", *kind].concat()) || contains(line, &[b"\"type\": ", *kind].concat()))

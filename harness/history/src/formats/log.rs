@@ -1,7 +1,7 @@
 //! Operations in columns, as Jepsen prints them: `4<TAB>:invoke<TAB>:cas<TAB>[2 4]`, with an error
 //! behind where there is one; tabs may have become spaces. In Jepsen's log they stand behind the name
 //! of the logger and a dash or colon, in `history.txt` alone. Other lines of a log are passed over,
-//! but a line of that logger that begins like an operation has to be one, and lines of other loggers
+//! but a line of that logger that begins like an operation has to be one, and other lines
 //! that look like operations are counted.
 
 use std::io::Read;
@@ -27,7 +27,7 @@ pub(super) enum Columns {
 
 pub(super) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
     while let Some((start, end)) = source.line()? {
-        let line = source.window()[start..end].trim_end_matches('\r');
+        let line = &source.window()[start..end];
         let found = match columns {
             Columns::Marked => operation_start(line),
             Columns::Bare => Some(line.len() - line.trim_start().len()).filter(|from| *from < line.len()),
@@ -35,7 +35,7 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &
         let Some(from) = found else {
             if columns == Columns::Marked && looks_like_one(line) {
                 let at = source.place(start).line;
-                pairing.remark("lines of other loggers that look like operations, left out", at);
+                pairing.remark("other lines that look like operations, left out", at);
             }
             continue;
         };
@@ -124,10 +124,22 @@ fn before_type(text: &str) -> Option<usize> {
     KINDS.iter().filter_map(of).min()
 }
 
-/// Whether a line of another logger says what an operation says.
+/// Whether a line says what an operation says: one of another logger, or one that was broken or escaped on its way.
 fn looks_like_one(line: &str) -> bool {
     let behind = |separator: &str| line.split_once(separator).is_some_and(|(_, rest)| has_columns(rest));
-    KINDS.iter().any(|kind| line.contains(kind)) && (behind(" - ") || behind(": "))
+    KINDS.iter().any(|kind| line.contains(kind))
+        && (behind(" - ")
+            || behind(": ")
+            || has_columns(line)
+            || ["\t", "\\t", "#011"].iter().any(|tab| has_type(line, tab)))
+}
+
+/// Whether a type stands between two tabs, which are written so.
+fn has_type(text: &str, tab: &str) -> bool {
+    text.split(tab)
+        .skip(1)
+        .zip(text.split(tab).skip(2))
+        .any(|(kind, next)| KINDS.contains(&kind) && next.starts_with(':'))
 }
 
 /// The operation at byte `at`; `text` ends where its line does.
@@ -157,6 +169,10 @@ fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
         ));
     }
     let rest = parser.rest().trim();
+    // Anything may be an error, but for what lost its line break.
+    if has_type(parser.rest(), "\t") || operation_start(rest).is_some_and(|at| has_columns(&rest[at..])) {
+        return Err(Fault::new(parser.at(), "another operation follows on this line; each needs a line of its own"));
+    }
     let error = match (kind, parser.peek()) {
         // Jepsen prints what went wrong as it is, without quotes.
         (Kind::Complete(Outcome::Fail | Outcome::Info), _) if !rest.is_empty() => {

@@ -258,7 +258,7 @@ impl Conventions {
 
     /// What a text's first line says, if it is such a comment.
     fn stated(text: &str) -> Option<Conventions> {
-        let line = text.lines().next().filter(|line| line.starts_with(Conventions::COMMENT))?;
+        let line = text.split(['\n', '\r']).next().filter(|line| line.starts_with(Conventions::COMMENT))?;
         let all = [NilRead::Unset, NilRead::Unknown]
             .into_iter()
             .flat_map(|nil_read| [Failed::Assert, Failed::Drop].map(|failed| Conventions { nil_read, failed }));

@@ -12,6 +12,7 @@ use super::record::{Columns, Field, Record, is_no_error};
 use super::stamp::Stamp;
 use super::who::Who;
 use super::{Fault, Function, Place, ReadError, Source, Value};
+use crate::Outcome;
 
 /// The notation of the maps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,6 +157,8 @@ pub(super) struct Fields {
     time: Option<Stamp>,
     /// A time that goes by another name.
     other_time: Option<Stamp>,
+    /// A field that is called as people call results: its name, its place, and whether it is a number.
+    other_value: Option<(SmolStr, usize, bool)>,
     index: Option<i64>,
     committed: Option<i64>,
     is_final: bool,
@@ -180,6 +183,15 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
         }
     }
     let missing = |name: &str| Fault::new(start, format!("the operation has no :{name}"));
+    // A read of nil may tell nothing, so this one would go unjudged.
+    if let Some((name, at, is_number)) = &fields.other_value
+        && fields.kind == Some(Kind::Complete(Outcome::Ok))
+        && fields.function.as_ref().is_some_and(Function::reads)
+        && fields.value.as_ref().is_none_or(|value| value.is_nil() && *is_number)
+    {
+        let advice = "rename it to \"value\" if it is what was read, or else remove it";
+        return Err(Fault::new(*at, format!("this read has no value, but a field {}: {advice}", quote(name))));
+    }
     let value = fields.value.unwrap_or_default();
     // elle's own histories often leave the function of transactions out.
     let function = fields.function.or_else(|| is_transaction(&value).then_some(Function::Txn));
@@ -378,6 +390,9 @@ impl Fields {
                 // Something else may go by such a name, too.
                 let time = Stamp::of(&value).filter(|_| Field::Time.may_be_called(name));
                 self.other_time = self.other_time.or(time);
+                if !value.is_nil() && (Field::Result.may_be_called(name) || matches!(name, "val" | "v" | "Value")) {
+                    self.other_value = Some((name.into(), at, matches!(value, Value::Int(_))));
+                }
                 Ok(())
             }
         }

@@ -55,7 +55,7 @@ impl<'a> Parser<'a> {
                 Some(b' ' | b'\n' | b'\r' | b'\t' | b',' | 0x0b | 0x0c) => self.at += 1,
                 Some(b';') => {
                     let rest = &self.bytes[self.at..];
-                    self.at += rest.iter().position(|b| *b == b'\n').unwrap_or(rest.len());
+                    self.at += rest.iter().position(|b| matches!(b, b'\n' | b'\r')).unwrap_or(rest.len());
                 }
                 Some(b'#') if self.bytes.get(self.at + 1) == Some(&b'_') => {
                     let start = self.at;

@@ -159,53 +159,35 @@ impl<R: Read> Source<R> {
         if self.ended && self.taken == self.window.len() {
             return Ok(None);
         }
-        let mut searched = self.taken - start;
+        let searched = self.taken - start;
         // What was taken already must not be let go.
         self.taken = start;
-        loop {
-            let start = self.taken;
-            let rest = &self.window.as_bytes()[start..];
-            match rest[searched..].iter().position(|b| *b == b'\n') {
-                Some(found) => {
-                    let end = start + searched + found;
-                    self.taken = end + 1;
-                    return Ok(Some((start, end)));
-                }
-                None if self.ended => {
-                    self.taken = self.window.len();
-                    return Ok(Some((start, self.taken)));
-                }
-                None => {
-                    searched = rest.len();
-                    self.more()?;
-                }
-            }
-        }
+        self.line_behind(searched)
     }
 
-    /// Takes a line: where it begins and ends in the window, without its line break. `None` at the
-    /// end of the text.
+    /// Takes a line: where it begins and ends in the window, without its line break, which is a line feed, a carriage
+    /// return, or both. `None` at the end of the text.
     pub(super) fn line(&mut self) -> Result<Option<(usize, usize)>, ReadError> {
-        let mut searched = 0;
+        self.line_behind(0)
+    }
+
+    /// Takes all up to the first line break that is not within the next `searched` bytes.
+    fn line_behind(&mut self, mut searched: usize) -> Result<Option<(usize, usize)>, ReadError> {
         loop {
             let start = self.taken;
             let rest = &self.window.as_bytes()[start..];
-            match rest[searched..].iter().position(|b| *b == b'\n') {
-                Some(found) => {
-                    let end = start + searched + found;
-                    self.taken = end + 1;
-                    return Ok(Some((start, end)));
-                }
-                None if self.ended => {
-                    let end = self.window.len();
-                    self.taken = end;
-                    return Ok((start < end).then_some((start, end)));
-                }
-                None => {
-                    searched = rest.len();
+            searched = memchr::memchr2(b'\n', b'\r', &rest[searched..]).map_or(rest.len(), |found| searched + found);
+            let line_break = match rest[searched..] {
+                [] | [b'\r'] if !self.ended => {
                     self.more()?;
+                    continue;
                 }
-            }
+                [] => 0,
+                [b'\r', b'\n', ..] => 2,
+                _ => 1,
+            };
+            self.taken = start + searched + line_break;
+            return Ok((start < self.taken).then_some((start, start + searched)));
         }
     }
 }

@@ -24,7 +24,8 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
     while let Some((mut start, mut end)) = source.line()? {
         // A line break within quotes belongs to the cell.
         let quotes = |text: &str| text.matches('"').count() % 2 == 1;
-        let mut open = quotes(&source.window()[start..end]);
+        let first = &source.window()[start..end];
+        let mut open = quotes(first) && !first.starts_with('#');
         while open {
             let length = end - start;
             let Some(longer) = source.longer(start)? else { break };
