@@ -42,7 +42,8 @@ fn command() -> clap::Command {
 
 /// Has the paragraphs after a command's options fill the lines of any terminal: in the source they have lines of their own.
 fn flowing(command: clap::Command) -> clap::Command {
-    let Some(text) = command.get_after_help().map(ToString::to_string) else { return command };
+    // With its styles, of which it has none: to look for them takes most of the time that the program needs to start.
+    let Some(text) = command.get_after_help().map(|text| text.ansi().to_string()) else { return command };
     let is_prose = |line: &str| line.starts_with(|first: char| !first.is_whitespace()) && !line.ends_with(':');
     let mut flowing = String::new();
     let mut before = "";
