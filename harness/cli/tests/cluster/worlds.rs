@@ -293,7 +293,8 @@ fn hosts_can_stay_on_their_own_network() {
     }
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    prepare_ssh(folder.path(), "Port 22");
+    fs::create_dir(at("tmp")).unwrap();
+    prepare_ssh(folder.path(), &format!("Port 22\nSetEnv TMPDIR={}", at("tmp")));
     let lan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/lan.sh");
     let mut namespaces = Command::new("unshare");
     namespaces.args(["--net", "--mount-proc", "--pid", "--fork", "--kill-child", "sh"]).arg(lan).args(["3", &at("")]);
@@ -343,4 +344,6 @@ fn hosts_can_stay_on_their_own_network() {
     run.0.kill().unwrap();
     run.0.wait().unwrap();
     eventually(Duration::from_secs(20), tables, String::is_empty);
+    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    eventually(Duration::from_secs(60), left, Vec::is_empty);
 }

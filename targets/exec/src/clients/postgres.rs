@@ -89,18 +89,20 @@ mod tests {
 
     const LOGIN: &str = "user=me dbname=postgres";
 
-    /// A server, which refuses to be root.
+    /// A server, which refuses to be root. Its shared memory goes with its namespace and its folder.
     fn server(folder: &Path) -> Server {
         let run = |script: String| {
             let mut command = Command::new("unshare");
-            command.args(["--user", "--map-user=1000", "--map-group=1000", "sh", "-ec", &script]).current_dir(folder);
+            command.args(["--user", "--map-user=1000", "--map-group=1000", "--ipc"]);
+            command.args(["sh", "-ec", &script]).current_dir(folder);
             command
         };
         let made = run("$(ls -d /usr/lib/postgresql/*/bin | tail -1)/initdb -D db --auth=trust --username=me".into());
         let made = { made }.output().unwrap();
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         Server::start(|port| {
-            let options = "-c fsync=off -c deadlock_timeout=50ms -c log_min_messages=panic";
+            let options = "-c fsync=off -c deadlock_timeout=50ms -c log_min_messages=panic \
+                           -c dynamic_shared_memory_type=mmap";
             run(format!(
                 "exec $(ls -d /usr/lib/postgresql/*/bin | tail -1)/postgres -D db -h 127.0.0.1 -p {port} -k '' {options}"
             ))
