@@ -292,6 +292,7 @@ pub(super) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
 pub(super) fn unread_append(ops: &Ops<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let ok: Vec<&Operation> = ops.ok().collect();
+    let puts: Vec<&Operation> = ops.possible().filter(|op| op.op.f == Function::Put).collect();
     let contains = |get: &Operation, append: &Operation| match (result(get), &append.op.value) {
         (Some(Value::Text(text)), Value::Text(part)) => text.contains(part.as_str()),
         _ => true,
@@ -301,7 +302,7 @@ pub(super) fn unread_append(ops: &Ops<'_>, planted: usize) -> bool {
             && append.op.f == Function::Append
             && precedes(append, get)
             && !contains(get, append);
-        let mut puts = ops.possible().filter(|op| op.op.f == Function::Put);
-        lost && !puts.any(|put| end(put) > append.invoked.index && put.invoked.index < end(get))
+        let begun = &puts[..puts.partition_point(|put| put.invoked.index < end(get))];
+        lost && !begun.iter().rev().any(|put| end(put) > append.invoked.index)
     })
 }

@@ -4,6 +4,9 @@
 //! Only what keeps validity may be taken away: what was invoked after the return at which every
 //! order failed, and classes of calls without which a valid history of the object stays valid
 //! ([`super::object::Object::classes`]). So what is left has no order whatever the rest did.
+//!
+//! What was in progress at that return may owe its result to a call that came later and is gone. So only a failure up to
+//! that return, the horizon, counts.
 
 use crate::Run;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,14 +49,25 @@ pub(super) struct Core {
 pub(super) fn of<O: Object>(
     object: &O,
     entries: &Entries<O::Spec>,
-    from: Core,
+    mut from: Core,
     deadline: Deadline,
     memory: usize,
     unknown: bool,
 ) -> Core {
-    let core = reduced(object, entries, from, deadline, memory, unknown);
+    let limit = || Deadline::after(LIMIT.min(deadline.remaining()));
+    let by_rule = from.rule.is_some();
+    let mut reduction = Reduction { object, entries, limit: limit(), memory, by_rule, unknown, horizon: u64::MAX };
+    match from.blocking.map(|at| end(&entries[at])) {
+        Some(stuck) if object.looks_ahead() => from = reduction.shortest(from, stuck),
+        Some(stuck) => {
+            reduction.horizon = stuck;
+            from.calls.retain(|at| matters_by(&entries[*at], stuck));
+        }
+        None => {}
+    }
+    let core = reduced(&reduction, from);
     let recent = if core.calls.len() > FEW && !unknown && core.rule.is_none() {
-        recent(object, entries, &core, deadline, memory)
+        recent(&Reduction { limit: limit(), ..reduction }, &core)
     } else {
         None
     };
@@ -62,14 +76,8 @@ pub(super) fn of<O: Object>(
 
 /// The last calls of a core, if they have no order whatever was before. What was over by then matters only by what it
 /// left behind; what was in progress may have come about before, then or never.
-fn recent<O: Object>(
-    object: &O,
-    entries: &Entries<O::Spec>,
-    core: &Core,
-    deadline: Deadline,
-    memory: usize,
-) -> Option<Core> {
-    let limit = Deadline::after(LIMIT.min(deadline.remaining()));
+fn recent<O: Object>(whole: &Reduction<'_, O>, core: &Core) -> Option<Core> {
+    let entries = whole.entries;
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
     for size in sizes.take_while(|size| *size < core.calls.len()) {
         let since = entries[core.calls[core.calls.len() - size]].invoked;
@@ -86,9 +94,9 @@ fn recent<O: Object>(
             part.push(entry);
             sources.push(*at);
         }
-        let reduction = Reduction { object, entries: &part, limit, memory, by_rule: false, unknown: true };
+        let reduction = Reduction { entries: &part, by_rule: false, unknown: true, ..*whole };
         if let Some(found) = reduction.fails((0..part.len()).collect()) {
-            let found = reduced(object, &part, found, deadline, memory, true);
+            let found = reduced(&reduction, found);
             let calls: Vec<usize> = found.calls.into_iter().map(|at| sources[at]).collect();
             let blocking = core.blocking.filter(|at| calls.contains(at));
             return Some(Core { calls, blocking, rule: None, minimal: found.minimal });
@@ -98,26 +106,8 @@ fn recent<O: Object>(
 }
 
 /// Takes away what isn't needed.
-fn reduced<O: Object>(
-    object: &O,
-    entries: &Entries<O::Spec>,
-    from: Core,
-    deadline: Deadline,
-    memory: usize,
-    unknown: bool,
-) -> Core {
-    let limit = Deadline::after(LIMIT.min(deadline.remaining()));
-    let by_rule = from.rule.is_some();
-    let reduction = Reduction { object, entries, limit, memory, by_rule, unknown };
-    let mut core = from;
-    if let Some(stuck) = core.blocking {
-        let end = |at: usize| entries[at].returned.as_ref().map_or(u64::MAX, |(end, _)| *end);
-        if object.looks_ahead() {
-            core = reduction.shortest(core, end(stuck), (0..entries.len()).map(end).collect());
-        } else {
-            core.calls.retain(|at| entries[*at].invoked < end(stuck));
-        }
-    }
+fn reduced<O: Object>(reduction: &Reduction<'_, O>, mut core: Core) -> Core {
+    let Reduction { object, entries, limit, .. } = *reduction;
     for cut in object.cuts(entries, &core.calls) {
         if let Some(less) = reduction.fails(cut) {
             core = less;
@@ -161,6 +151,16 @@ fn reduced<O: Object>(
     core
 }
 
+/// When a call returned; after everything else if it didn't.
+fn end<O, R>(entry: &Entry<O, R>) -> u64 {
+    entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end)
+}
+
+/// Whether a call has a bearing on orders up to a moment: it has returned, or may have changed something.
+fn matters_by<O, R>(entry: &Entry<O, R>, moment: u64) -> bool {
+    entry.invoked < moment && (!entry.passive || end(entry) <= moment)
+}
+
 fn without(calls: &[usize], mut gone: Vec<usize>) -> Vec<usize> {
     gone.sort_unstable();
     calls.iter().copied().filter(|at| gone.binary_search(at).is_err()).collect()
@@ -175,21 +175,24 @@ struct Reduction<'o, O: Object> {
     by_rule: bool,
     /// Nobody knows how the object was at first, so what fails must fail after each past.
     unknown: bool,
+    /// What fails only at a later return doesn't count.
+    horizon: u64,
 }
 
 impl<O: Object> Reduction<'_, O> {
     /// What was invoked before the first return up to which there is no order: for searches that
-    /// don't tell it. Before the return of `stuck` there is one. `ends`: when calls returned.
-    fn shortest(&self, mut core: Core, stuck: u64, mut ends: Vec<u64>) -> Core {
+    /// don't tell it. Before the return of `stuck` there is one. That return becomes the horizon.
+    fn shortest(&mut self, mut core: Core, stuck: u64) -> Core {
+        let mut ends: Vec<u64> = self.entries.iter().map(end).collect();
         ends.sort_unstable();
         let (mut valid, mut invalid) = (ends.partition_point(|end| *end < stuck), ends.len());
         // It is rarely far from there.
         let mut step = 1;
         while valid < invalid && !self.limit.passed() {
             let middle = (valid + step - 1).min((valid + invalid) / 2);
-            let calls = (0..self.entries.len()).filter(|at| self.entries[*at].invoked < ends[middle]).collect();
-            match self.fails(calls) {
-                Some(less) => (core, invalid) = (less, middle),
+            let calls = (0..self.entries.len()).filter(|at| matters_by(&self.entries[*at], ends[middle])).collect();
+            match (Reduction { horizon: ends[middle], ..*self }).fails(calls) {
+                Some(less) => (core, invalid, self.horizon) = (less, middle, ends[middle]),
                 None => valid = middle + 1,
             }
             step *= 2;
@@ -199,29 +202,35 @@ impl<O: Object> Reduction<'_, O> {
 
     /// These calls as a core, if they have no order.
     fn fails(&self, calls: Vec<usize>) -> Option<Core> {
-        let entries: Vec<Entry<_, _>> = calls.iter().map(|at| self.entries[*at].clone()).collect();
+        let mut entries: Vec<Entry<_, _>> = calls.iter().map(|at| self.entries[*at].clone()).collect();
+        if self.object.looks_ahead() {
+            // It must not see what comes back later.
+            entries.iter_mut().filter(|entry| end(entry) > self.horizon).for_each(|entry| entry.returned = None);
+        }
         if !self.unknown {
-            return self.fails_so(calls, &entries);
+            return self.fails_so(calls, &entries, self.horizon);
         }
         for past in self.object.pasts(&entries)? {
             let begun = after(self.object, &past, &entries);
-            self.fails_so((0..begun.len()).collect(), &begun)?;
+            // Each call of the past has made everything two moments later.
+            self.fails_so((0..begun.len()).collect(), &begun, self.horizon.saturating_add(past.len() as u64 * 2))?;
         }
         Some(Core { calls, blocking: None, rule: None, minimal: true })
     }
 
-    /// These calls, which are `entries`, as a core, if they have no order.
-    fn fails_so(&self, calls: Vec<usize>, entries: &Entries<O::Spec>) -> Option<Core> {
+    /// These calls, which are `entries`, as a core, if they have no order up to the `horizon`.
+    fn fails_so(&self, calls: Vec<usize>, entries: &Entries<O::Spec>, horizon: u64) -> Option<Core> {
+        let counts = |at: &usize| entries[*at].returned.as_ref().is_none_or(|(end, _)| *end <= horizon);
         match self.object.monitor(entries) {
             Some(Found::Order) => return None,
-            Some(Found::Contradiction { rule, .. }) => {
+            Some(Found::Contradiction { rule, calls: blamed }) if blamed.iter().all(counts) => {
                 return Some(Core { calls, blocking: None, rule: Some(rule.to_string()), minimal: true });
             }
-            None if self.by_rule => return None,
-            None => {}
+            _ if self.by_rule => return None,
+            _ => {}
         }
         match self.object.search(entries, self.limit, self.memory, false) {
-            Outcome::NotLinearizable { stuck } => {
+            Outcome::NotLinearizable { stuck } if counts(&stuck) => {
                 let blocking = (!self.object.looks_ahead()).then_some(calls[stuck]);
                 Some(Core { calls, blocking, rule: None, minimal: true })
             }
@@ -299,6 +308,8 @@ fn tried(history: &Run<'_>, key: &Option<Value>, of_core: &[usize]) -> Vec<usize
     let mut seen: BTreeSet<&Value> = BTreeSet::new();
     for operation in of_core.iter().map(|at| &history.operations[*at]) {
         match &operation.result {
+            // An offset is no element.
+            Some(_) if operation.op.f == Function::Append => {}
             Some(result) if *result != operation.op.value && !result.is_nil() => {
                 seen.insert(result);
                 seen.extend(result.as_elements().unwrap_or_default());

@@ -73,6 +73,25 @@ fn few_operations_show_a_stale_read_where_values_repeat() {
     assert!(sizes.len() > 10 && sizes[sizes.len() * 9 / 10] <= 12, "{sizes:?}");
 }
 
+/// Without the one wrong read these are valid, so a story without it blames the innocent.
+#[test]
+fn the_read_that_is_wrong_is_blamed() {
+    for model in models() {
+        let names = anomalies(model).expect("the model is one that can be generated");
+        let stale = names.iter().map(|(name, _)| *name).find(|name| name.starts_with("stale"));
+        for seed in (0..200).filter(|_| stale.is_some() && !["list-append", "rw-register"].contains(&model)) {
+            let made = imported(model, Seed(seed), &request(seed, stale)).expect("the model and the anomaly are known");
+            let report = judge(model, &made.history, false);
+            let blamed = made.planted.is_some_and(|planted| report.core.contains(&planted));
+            assert!(
+                blamed || report.verdict != Verdict::Invalid,
+                "{model} seed {seed}, {:?}: {report:#?}",
+                made.planted
+            );
+        }
+    }
+}
+
 #[test]
 fn long_histories_have_short_stories() {
     for (model, anomaly) in [("register", "stale-read"), ("counter", "lost-update"), ("mutex", "double-grant")] {
