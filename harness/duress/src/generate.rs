@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_checkers::generate::{self, Label, Request};
 use duress_checkers::transactions::Level;
-use duress_history::formats::{Format, write};
+use duress_history::formats::{Conventions, Format, write};
 use duress_seed::Seed;
 use serde_json::json;
 
@@ -151,7 +151,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     if args.json {
         let written = json!({
             "file": path, "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
-            "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made),
+            "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made, to),
             "lost": out::lost(&lost),
         });
         out::json("generate", None, written);
@@ -160,13 +160,17 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     for loss in lost.iter().filter(|loss| loss.grave) {
         eprintln!("duress: {} can't say {}: {}", to.name(), loss.what, loss.count);
     }
-    eprintln!("{}, seed {seed}", label(&made, args.anomaly.as_deref()));
+    eprintln!("{}, seed {seed}", label(&made, to, args.anomaly.as_deref()));
     Ok(ExitCode::SUCCESS)
 }
 
 /// Where the operation is at which it goes wrong.
-fn line(made: &generate::Labelled) -> Option<u64> {
-    made.planted.and_then(|at| made.history.operations.get(at)).map(|operation| operation.invoked.line as u64)
+fn line(made: &generate::Labelled, to: Format) -> Option<u64> {
+    // These begin with a line that is no operation.
+    let heading = to == Format::JsonLines || (to == Format::Edn && made.history.conventions != Conventions::of(to));
+    made.planted
+        .and_then(|at| made.history.operations.get(at))
+        .map(|operation| operation.invoked.line as u64 + u64::from(heading))
 }
 
 /// What a checker must find.
@@ -179,8 +183,8 @@ fn word(label: Label) -> &'static str {
 }
 
 /// The same in words, with the reason.
-fn label(made: &generate::Labelled, anomaly: Option<&str>) -> String {
-    let planted = match (anomaly, line(made)) {
+fn label(made: &generate::Labelled, to: Format, anomaly: Option<&str>) -> String {
+    let planted = match (anomaly, line(made, to)) {
         (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),
         (Some(anomaly), None) => format!(": there was no fit place for {anomaly}"),
         (None, _) => String::new(),

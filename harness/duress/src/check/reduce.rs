@@ -3,7 +3,7 @@
 //! An operation may only be left out if that can't make a valid history invalid, or the result would show
 //! something that never happened. These may: all operations on a key; whatever came after; an operation that
 //! only looks, or had no effect; and, where values mean nothing but themselves, a change that nobody who is left
-//! has seen.
+//! has seen. Where the end of a history decides, nothing is cut off, and reads stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use duress_checkers::{Budget, Judge, Run, Settings, Verdict};
-use duress_history::formats::{Format, Imported, write};
+use duress_history::formats::{Failed, Format, Imported, write};
 use duress_history::{EventKind, Operation, Outcome, Value};
 use serde_json::json;
 
@@ -55,17 +55,15 @@ pub(crate) struct ReduceArgs {
 }
 
 /// Models to which values mean nothing but themselves.
-const OPAQUE: [&str; 9] = [
-    "register",
-    "cas-register",
-    "kv",
-    "multi-register",
-    "linearizable",
-    "set",
-    "append-log",
-    "list-append",
-    "rw-register",
-];
+const OPAQUE: [&str; 7] =
+    ["register", "cas-register", "multi-register", "linearizable", "set", "list-append", "rw-register"];
+
+/// The model whose values are texts that are read one behind the other.
+const TEXTS: &str = "kv";
+
+/// Models that ask for something to have happened in the end: the beginning of a valid history may be invalid.
+const EVENTUAL: [&str; 8] =
+    ["set-final", "set-full", "set-replicas", "pn-counter", "total-queue", "exactly-once-queue", "kafka", "mutex-fair"];
 
 pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     out::apart(args.json, &args.output)?;
@@ -85,15 +83,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         found = found.or(Some((judge, verdict)));
     }
     let (judge, verdict) = found.ok_or_else(|| Failure::Usage("there is nothing to judge; --model says how".into()))?;
-    let mut work = Reduction {
-        judge,
-        whole: &read.history,
-        opaque: OPAQUE.contains(&judge.name()),
-        kept: vec![true; read.history.operations.len()],
-        cut: u64::MAX,
-        until: Instant::now() + args.time,
-        tries: 0,
-    };
+    let mut work = Reduction::new(judge, &read.history, args.time);
     let told = |result: serde_json::Value| {
         let mut told =
             json!({ "verdict": verdict, "model": judge.name(), "operations": read.history.operations.len() });
@@ -165,10 +155,18 @@ struct Reduction<'a> {
     tries: u64,
 }
 
-impl Reduction<'_> {
+impl<'a> Reduction<'a> {
+    fn new(judge: &'a dyn Judge, whole: &'a Imported, time: Duration) -> Self {
+        let (opaque, kept) = (OPAQUE.contains(&judge.name()), vec![true; whole.operations.len()]);
+        Reduction { judge, whole, opaque, kept, cut: u64::MAX, until: Instant::now() + time, tries: 0 }
+    }
+
     /// Whether it came to its end.
     fn all(&mut self) -> bool {
         self.keys();
+        if EVENTUAL.contains(&self.judge.name()) {
+            return true;
+        }
         self.end();
         let count = self.kept.len();
         let mut size = count.div_ceil(2).max(1);
@@ -233,19 +231,33 @@ impl Reduction<'_> {
             looks || operation.outcome == Outcome::Fail
         };
         range.clone().filter(|at| free(&self.whole.operations[*at])).for_each(|at| kept[at] = false);
-        if self.opaque {
+        // Who saw that a value was not there may have seen any other.
+        let asserts = |(operation, kept): (&Operation, &bool)| *kept && operation.outcome == Outcome::Fail;
+        let asserted =
+            self.whole.conventions.failed == Failed::Assert && self.whole.operations.iter().zip(&kept).any(asserts);
+        let texts = self.judge.name() == TEXTS;
+        if (self.opaque || texts) && !asserted {
             // In reverse: a cas has seen what was written before it.
             let mut seen = self.seen(&kept);
             for at in range.clone().rev().filter(|at| self.kept[*at]) {
                 let operation = &self.whole.operations[at];
-                if !kept[at] {
+                // What takes away is seen by those who see nothing.
+                if !kept[at] || matches!(operation.op.name(), "remove" | "delete") {
                     continue;
                 }
                 let own = observed(operation, self.cut);
-                let unseen = written(operation).iter().all(|value| {
-                    let own = own.iter().filter(|one| *one == value).count();
-                    seen.get(value).copied().unwrap_or(0) <= own
-                });
+                let written = written(operation);
+                // Keywords are not followed, and nil may be read as anything empty.
+                let unseen = written.iter().any(|value| !value.is_nil())
+                    && written.iter().all(|value| {
+                        if let (true, Value::Text(part)) = (texts, value) {
+                            let shows =
+                                |whole: &Value| matches!(whole, Value::Text(whole) if whole.contains(part.as_str()));
+                            return !part.is_empty() && !seen.keys().any(shows);
+                        }
+                        let own = own.iter().filter(|one| *one == value).count();
+                        seen.get(value).copied().unwrap_or(0) <= own
+                    });
                 if unseen {
                     kept[at] = false;
                     own.iter().for_each(|value| *seen.entry(value.clone()).or_default() -= 1);
@@ -339,6 +351,10 @@ fn observed(operation: &Operation, cut: u64) -> Vec<Value> {
     let over = operation.completed.is_some_and(|end| end.index < cut);
     let looked = operation.op.f.reads() || operation.result.as_ref() != Some(&operation.op.value);
     if let (true, true, Some(result)) = (over, looked, &operation.result) {
+        // Yes or no is said of what was asked for.
+        if matches!(result, Value::Bool(_)) {
+            leaves(&operation.op.value, &mut found);
+        }
         leaves(result, &mut found);
     }
     if let ("cas", Some([from, _])) = (operation.op.name(), operation.op.value.as_sequence()) {
@@ -420,17 +436,16 @@ fn rename(value: &mut Value, name: &mut dyn FnMut(&mut Value)) {
 
 #[cfg(test)]
 mod tests {
+    use duress_checkers::generate::{self, Request};
     use duress_history::formats::{Options, read};
+    use duress_seed::Seed;
 
     use super::*;
 
     fn reduced(text: &str, name: &str) -> Vec<String> {
         let history = read(text.as_bytes(), &Options::default()).unwrap();
         let judge = duress_checkers::named(name).unwrap();
-        let until = Instant::now() + Duration::from_secs(60);
-        let kept = vec![true; history.operations.len()];
-        let opaque = OPAQUE.contains(&name);
-        let mut work = Reduction { judge, whole: &history, opaque, kept, cut: u64::MAX, until, tries: 0 };
+        let mut work = Reduction::new(judge, &history, Duration::from_secs(60));
         assert!(work.all());
         renamed(&work.history())
             .operations
@@ -441,6 +456,26 @@ mod tests {
 
     fn line(process: u64, kind: &str, f: &str, value: &str) -> String {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
+    }
+
+    #[test]
+    fn no_step_makes_a_valid_history_invalid() {
+        let others = [("queue", "total-queue"), ("counter", "counter-bounds"), ("register", "sequential")];
+        for (model, judge) in generate::models().into_iter().map(|model| (model, model)).chain(others) {
+            let (judge, time) = (duress_checkers::named(judge).unwrap(), Duration::from_secs(60));
+            let mut valid = 0;
+            for seed in 0..20 {
+                let request = Request { operations: 10 + 2 * seed as u32, failed: 0.05, ..Request::default() };
+                let history = generate::imported(model, Seed(seed), &request).unwrap().history;
+                if judged(judge, &history, time) == Verdict::Valid {
+                    let mut work = Reduction::new(judge, &history, time);
+                    work.all();
+                    assert_eq!(work.history().operations, history.operations, "{} seed {seed}", judge.name());
+                    valid += 1;
+                }
+            }
+            assert!(valid > 0, "{}", judge.name());
+        }
     }
 
     #[test]
