@@ -310,7 +310,7 @@ impl File {
         most("operations.gaps", self.operations.gaps.len(), MAX_OPERATIONS)?;
         most("operations.without", self.operations.without.len(), MAX_OPERATIONS)?;
         most("operations.limits", self.operations.limits.len(), MAX_OPERATIONS)?;
-        let hosts: BTreeSet<Host> = scenario.node_names().into_iter().chain(scenario.client_names()).collect();
+        let hosts: BTreeSet<Host> = scenario.host_names().into_iter().collect();
         let schedule = self.schedule.iter().map(|row| read_timed(row, &hosts, &scenario));
         let schedule = schedule.collect::<Checked<Vec<Timed>>>()?;
         let numbers: BTreeSet<u64> = schedule.iter().map(|timed| timed.number).collect();
@@ -469,7 +469,7 @@ fn write_timed(timed: &Timed) -> TimedRow {
 
 /// Whether a case's faults would be read back from its file: they may speak of hosts that it has no more.
 pub(crate) fn has_possible_faults(case: &Case) -> bool {
-    let hosts = case.scenario.node_names().into_iter().chain(case.scenario.client_names()).collect();
+    let hosts = case.scenario.host_names().into_iter().collect();
     case.schedule.iter().all(|timed| read_timed(&write_timed(timed), &hosts, &case.scenario).is_ok())
 }
 

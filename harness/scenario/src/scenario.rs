@@ -253,6 +253,11 @@ impl Scenario {
         (1..=self.clients).map(|i| smol_str::format_smolstr!("c{i}")).collect()
     }
 
+    /// The names of all hosts: the nodes, then the clients.
+    pub fn host_names(&self) -> Vec<duress_fault::Host> {
+        [self.node_names(), self.client_names()].concat()
+    }
+
     /// Whether a file can say this: what was changed in memory may be out of bounds.
     pub fn can_be_written(&self) -> bool {
         let judges: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plug).collect();

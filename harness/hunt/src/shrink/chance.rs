@@ -56,7 +56,7 @@ impl Shrinker<'_> {
 
     /// Nothing is left to chance on the links of hosts that were left out: no file may name them.
     pub(super) fn forget_hosts(&mut self) {
-        let hosts = [self.best.scenario.node_names(), self.best.scenario.client_names()].concat();
+        let hosts = self.best.scenario.host_names();
         if let Chance::Only(links) = &mut self.best.chance {
             links.retain(|(from, to), _| hosts.contains(from) && hosts.contains(to));
         }

@@ -147,7 +147,7 @@ impl Shrinker<'_> {
         self.take_first(&mut (1..base.scenario.clients).map(|clients| {
             let mut candidate = base.clone();
             candidate.scenario.clients = clients;
-            let hosts = [candidate.scenario.node_names(), candidate.scenario.client_names()].concat();
+            let hosts = candidate.scenario.host_names();
             candidate.schedule.retain_mut(|timed| parts::keep_hosts(timed, |host| hosts.contains(host)));
             candidate
         }));
