@@ -6,7 +6,7 @@ use clap::ValueEnum;
 
 use crate::cargo;
 
-/// One of the checks, in the order in which they are made.
+/// One of the checks.
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Step {
     /// The format of all source files
@@ -29,6 +29,20 @@ impl Step {
 
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
     steps.iter().try_for_each(|step| run_one(root, *step))
+}
+
+/// All steps. Tests on real clusters leave the cores idle for minutes, which lints make use of.
+pub(crate) fn all(root: &Path) -> Result<(), String> {
+    run_one(root, Step::Fmt)?;
+    crate::run(cargo(root, &["test", "--workspace", "--no-run"]))?;
+    let mut lints = cargo(root, Step::Clippy.command());
+    // A folder of their own, or the tests would wait for its lock.
+    lints.env("CARGO_TARGET_DIR", root.join("target/lints")).env("CARGO_BUILD_JOBS", "1");
+    std::thread::scope(|scope| {
+        let lints = scope.spawn(|| crate::run(lints));
+        let tests = run_one(root, Step::Test);
+        tests.and(lints.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
 }
 
 fn run_one(root: &Path, step: Step) -> Result<(), String> {

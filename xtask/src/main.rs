@@ -10,7 +10,7 @@ mod docs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Parser, Subcommand};
 
 use create::Kind;
 
@@ -55,7 +55,7 @@ enum Task {
 fn main() -> ExitCode {
     let root = root();
     let done = match Arguments::parse().task {
-        Task::Check { only } if only.is_empty() => check::run(&root, check::Step::value_variants()),
+        Task::Check { only } if only.is_empty() => check::all(&root),
         Task::Check { only } => check::run(&root, &only),
         Task::Docs { check } => docs::run(&root, check),
         Task::Dist { processor } => dist::run(&root, &processor),

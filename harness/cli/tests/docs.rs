@@ -179,7 +179,7 @@ fn what_is_shown_works() {
     // Pages know nothing of each other, and many commands wait more than they work.
     let (pages, next) = (pages(), AtomicUsize::new(0));
     std::thread::scope(|scope| {
-        for _ in 0..2 {
+        for _ in 0..4 {
             scope.spawn(|| {
                 while let Some((number, page)) = pages.iter().enumerate().nth(next.fetch_add(1, Ordering::Relaxed)) {
                     carry_out(number, page);

@@ -140,6 +140,12 @@ fn a_seed_that_lost_a_write_is_clean() {
     assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 15, "{results:#}");
 }
 
+/// It holds no copy of the set: one run in forty was invalid when a last read was expected of it.
+#[test]
+fn an_oracle_is_no_replica() {
+    clean(&["examples/bugs/safe-oracle.yaml", "--workload", "set", "--seed", "1", "--seeds", "200"]);
+}
+
 /// A holder uses the resource a hundred times, and who is refused asks as often.
 #[test]
 fn findings_of_locks_are_short() {

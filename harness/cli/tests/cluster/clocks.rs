@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::stories::story;
-use super::support::{can_run, duress, finish, one_at_a_time};
+use super::support::{beside_others, can_run, duress, finish};
 
 /// Each story, what makes it harmless, and a word of its violation.
 const STORIES: &[(&str, &str, &str)] = &[
@@ -56,7 +56,7 @@ fn every_kind() -> (Option<i32>, String, String) {
 
 #[test]
 fn every_fault_of_clocks_is_proven_and_a_restarted_node_is_skewed_again() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -71,7 +71,7 @@ fn every_fault_of_clocks_is_proven_and_a_restarted_node_is_skewed_again() {
 /// a clock, skewing that clock did nothing, and a run in which a fault did nothing proves nothing.
 #[test]
 fn a_process_that_does_not_ask_the_vdso_makes_the_verdict_unknown() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::kinds::can_break_disks;
 use super::stories::story;
-use super::support::{can_run, duress, finish, one_at_a_time};
+use super::support::{beside_others, can_run, duress, finish};
 
 /// Every kind, some beside each other, and never on more than a minority.
 const EVERY_KIND: &str = "
@@ -72,7 +72,7 @@ fn what_a_failed_sync_left_behind_is_not_relied_on() {
 
 #[test]
 fn every_kind_of_broken_disk_is_proven_and_one_that_was_only_claimed_is_not() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }

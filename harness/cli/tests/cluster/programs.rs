@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::stories::story;
-use super::support::{can_run, duress, finish, one_at_a_time};
+use super::support::{beside_others, can_run, duress, finish};
 
 const KV: &str = "examples/own-program/kv.yaml";
 
@@ -40,7 +40,7 @@ fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
 
 #[test]
 fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -57,7 +57,7 @@ fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
 /// Nodes that clients don't ask: they have names of their own, and can be hit by them.
 #[test]
 fn further_nodes_have_groups() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -82,7 +82,7 @@ fn further_nodes_have_groups() {
 /// One that is asked to end may do what it has to do before.
 #[test]
 fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -108,7 +108,7 @@ fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
 
 #[test]
 fn a_node_that_does_not_come_up_says_why() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }

@@ -46,7 +46,7 @@ fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) 
 
 #[test]
 fn what_was_cut_short_is_unknown_whoever_did_it() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -73,7 +73,7 @@ fn what_was_cut_short_is_unknown_whoever_did_it() {
 
 #[test]
 fn a_closed_terminal_ends_a_run_like_ctrl_c() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
@@ -98,7 +98,7 @@ fn a_closed_terminal_ends_a_run_like_ctrl_c() {
 
 #[test]
 fn a_run_goes_on_though_nobody_reads_what_it_says() {
-    let _alone = one_at_a_time();
+    let _others = beside_others();
     if !can_run() {
         return;
     }
