@@ -31,7 +31,7 @@ pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
     steps.iter().try_for_each(|step| run_one(root, *step))
 }
 
-/// All steps. Tests on real clusters leave the cores idle for minutes, which lints make use of.
+/// All steps. Runs on real clusters last as long whatever else is done, so lints are looked for meanwhile.
 pub(crate) fn all(root: &Path) -> Result<(), String> {
     run_one(root, Step::Fmt)?;
     crate::run(cargo(root, &["test", "--workspace", "--no-run"]))?;

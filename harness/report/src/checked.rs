@@ -13,6 +13,8 @@ use crate::timeline::{self, Timeline};
 
 /// How many lines of an explanation are shown unless all are wanted.
 const LINES: usize = 16;
+/// And how many of its end, where the operation stands that no order explains.
+const LAST_LINES: usize = 8;
 
 /// A history and its judgement.
 #[derive(Debug)]
@@ -100,13 +102,13 @@ impl Checked<'_> {
         for report in &self.results.reports {
             let word = terminal::paint(report.verdict, &format!("{:<8}", report.verdict.to_string()), options);
             let _ = writeln!(text, "{word} {:<17} {}", report.checker, report.summary);
-            let shown = if explain { report.explanation.len() } else { report.explanation.len().min(LINES) };
-            for line in &report.explanation[..shown] {
-                let _ = writeln!(text, "  {line}");
-            }
-            let more = report.explanation.len() - shown;
-            if more > 0 {
-                let _ = writeln!(text, "  … {more} lines more: --explain");
+            let folded = if explain { 0..0 } else { LINES..report.explanation.len().saturating_sub(LAST_LINES) };
+            for (at, line) in report.explanation.iter().enumerate() {
+                if folded.len() < 2 || !folded.contains(&at) {
+                    let _ = writeln!(text, "  {line}");
+                } else if at == folded.start {
+                    let _ = writeln!(text, "  … {} lines more: --explain", folded.len());
+                }
             }
             if explain && !report.core.is_empty() {
                 text.push('\n');
