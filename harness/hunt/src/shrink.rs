@@ -144,8 +144,7 @@ pub fn shrink(
     let before = Size::of(case, &run);
     let mut shrinker = Shrinker {
         crew,
-        // The rest is for tidying up what the search has left.
-        deadline: began + time / 8 * 7,
+        deadline: began + time,
         best: case.clone(),
         hunted: hunted.target.clone(),
         failed: BTreeSet::new(),
@@ -166,14 +165,10 @@ pub fn shrink(
         if shrinker.over() || shrinker.size().is_short() {
             break;
         }
-        shrinker.look_again(case, 2, shrinker.deadline);
+        shrinker.look_again(case, 2, began + time);
     }
-    shrinker.look_again(case, again::IN_VAIN, shrinker.deadline);
+    shrinker.look_again(case, again::IN_VAIN, began + time);
     let complete = !shrinker.over();
-    if !complete {
-        shrinker.deadline = began + time;
-        shrinker.all_passes();
-    }
     shrinker.forget_hosts();
     let run = shrinker.crew.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);
@@ -217,8 +212,8 @@ impl Shrinker<'_> {
     }
 
     /// Whether a candidate is worth trying: another case, which can be written down.
-    fn worth_trying(&mut self, candidate: &Case, fingerprint: u64) -> bool {
-        if *candidate == self.best || self.failed.contains(&fingerprint) {
+    fn worth_trying(&mut self, candidate: &Case) -> bool {
+        if *candidate == self.best || self.failed.contains(&fingerprint(candidate)) {
             return false;
         }
         let scenario = Scenario { seed: self.best.scenario.seed, ..candidate.bare_scenario() };
@@ -237,9 +232,8 @@ impl Shrinker<'_> {
         loop {
             let (mut places, mut batch) = (Vec::new(), Vec::new());
             for (place, candidate) in candidates.by_ref() {
-                let fingerprint = fingerprint(&candidate);
-                if self.worth_trying(&candidate, fingerprint) {
-                    places.push((place, fingerprint));
+                if self.worth_trying(&candidate) {
+                    places.push(place);
                     batch.push(candidate);
                     if batch.len() == size {
                         break;
@@ -251,9 +245,9 @@ impl Shrinker<'_> {
             }
             if let Some(at) = self.crew.first(&batch) {
                 self.best = batch.swap_remove(at);
-                return Some(places[at].0);
+                return Some(places[at]);
             }
-            self.failed.extend(places.into_iter().map(|(_, fingerprint)| fingerprint));
+            self.failed.extend(batch.iter().map(fingerprint));
             size = (size * 2).min(BATCH.max(self.crew.size()));
         }
     }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use duress_fault::{Fault, Grudge, LinkHarm, Timed};
+use duress_fault::{Fault, LinkHarm, Timed};
 use duress_seed::Seed;
 
 use super::operations::leave_out;
@@ -57,10 +57,7 @@ impl Shrinker<'_> {
                 (smallest, size, in_vain) = (self.best.clone(), found, 0);
             }
         }
-        // The next turn goes on from here, unless that is worse.
-        if self.size().weight() > size.weight() {
-            self.best = smallest;
-        }
+        self.best = smallest;
     }
 
     /// Takes the first of some cases that are changed so, and nudged.
@@ -70,13 +67,9 @@ impl Shrinker<'_> {
         let mut candidates = (0..TRIES).map(|number| {
             let (mut case, seed) = (base.clone(), |part| Seed(step.decide(&[number, part]).bits()));
             change(&mut case, seed(0));
-            let rewired = number % 4 < 2;
-            (u64::from(rewired)..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
+            (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
             if number % 2 == 1 {
                 other_delays(&mut case, seed(4));
-            }
-            if rewired {
-                rewire(&mut case, seed(5));
             }
             case.schedule.sort_by_key(|timed| (timed.at, timed.number));
             case
@@ -94,10 +87,6 @@ fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
         let other = &mut case.schedule[below(2, faults - 1)];
         if let Some(both) = parts::joined(other, &gone) {
             *other = both;
-        }
-        // A fault that only sees to it who wins an election is not needed where chance does.
-        if below(7, 4) == 0 {
-            case.scenario.seed = Some(seed.decide(&[8]).below(1_000_000));
         }
         return;
     }
@@ -133,20 +122,6 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
     let end = case.schedule.iter().map(Timed::end).max().unwrap_or_default();
     let end = Duration::from_millis(end.as_millis() as u64 + 1);
     case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
-}
-
-/// Has a fault of links hit one link between nodes more, or one less: it may take over the work of another.
-fn rewire(case: &mut Case, seed: Seed) {
-    let nodes = case.scenario.node_names();
-    let [Some(from), Some(to)] = [0, 1].map(|key| seed.decide(&[key]).pick(&nodes)) else { return };
-    let at = seed.decide(&[2]).below(case.schedule.len().max(1) as u64) as usize;
-    let fault = case.schedule.get_mut(at).map(|timed| &mut timed.fault);
-    let Some(Fault::Links { grudge: Grudge::Links { links, one_way }, .. }) = fault else { return };
-    match links.iter().position(|(a, b)| (a, b) == (from, to) || !*one_way && (b, a) == (from, to)) {
-        Some(link) if links.len() > 1 => _ = links.remove(link),
-        None if from != to => links.push((from.clone(), to.clone())),
-        _ => {}
-    }
 }
 
 /// Makes delays a little longer or shorter, none longer than the longest: fewer steps may lead as far.
