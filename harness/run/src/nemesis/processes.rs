@@ -18,7 +18,7 @@ use crate::RunError;
 /// A node that is out of descriptors is tried with so many connections more than it has room for.
 const KNOCKS: u32 = 4;
 /// So long after a limit was lifted the end of a node is still that fault's doing.
-const LAST_WORDS: Duration = Duration::from_millis(20);
+const LAST_WORDS: Duration = Duration::from_millis(100);
 /// So long a node may take to confirm an order.
 const ANSWERS: Duration = Duration::from_secs(2);
 /// How often a measurement that contradicts the claim is repeated before it is believed: on a
@@ -156,6 +156,9 @@ impl Nemesis {
         force: &mut super::Force,
     ) -> Result<(), RunError> {
         let force = &mut force.processes;
+        if let Some((resource, spare)) = spare(harm) {
+            return self.unlimit(&resolved.hosts, resource, spare, force).await;
+        }
         for host in &resolved.hosts {
             match harm {
                 HostHarm::Slow(share) => self.quicken(host, share, force).await?,
@@ -166,11 +169,6 @@ impl Nemesis {
                     };
                     force.ended.insert(host.clone(), Ended { lives: ended, limit: 0 });
                     self.bring_up(host, force)?;
-                }
-                HostHarm::Memory { .. } | HostHarm::Descriptors { .. } => {
-                    if let Some((resource, spare)) = spare(harm) {
-                        self.unlimit(host, resource, spare, force).await?;
-                    }
                 }
                 HostHarm::Lie(_) | HostHarm::Stall(_) => {
                     let node = self.node(host)?;
@@ -273,22 +271,31 @@ impl Nemesis {
         }
     }
 
-    async fn unlimit(&self, host: &Host, resource: Resource, spare: u64, force: &mut Force) -> Result<(), RunError> {
-        let (node, key) = (self.node(host)?, (host.clone(), resource));
-        let Some(all) = force.limited.get_mut(&key) else { return Ok(()) };
-        let Some(at) = all.iter().position(|limited| limited.spare == spare) else { return Ok(()) };
-        let limited = all.swap_remove(at);
-        if all.is_empty() {
-            force.limited.remove(&key);
+    /// Lifts the limits of all before any is started again: a node that comes back makes the others want more.
+    async fn unlimit(&self, hosts: &[Host], resource: Resource, spare: u64, force: &mut Force) -> Result<(), RunError> {
+        let mut lifted = Vec::new();
+        for host in hosts {
+            let (node, key) = (self.node(host)?, (host.clone(), resource));
+            let Some(all) = force.limited.get_mut(&key) else { continue };
+            let Some(at) = all.iter().position(|limited| limited.spare == spare) else { continue };
+            lifted.push((host, node, all.swap_remove(at)));
+            if all.is_empty() {
+                force.limited.remove(&key);
+            }
+            self.cluster.set_limit(node, resource, force.limit(host, resource))?;
         }
-        self.cluster.set_limit(node, resource, force.limit(host, resource))?;
         // One that was refused more a moment ago may still be about to end because of it.
         tokio::time::sleep(LAST_WORDS).await;
-        self.cluster.set_mortal(node, false);
-        let died = self.cluster.deaths(node) - limited.deaths;
-        force.ended.insert(host.clone(), Ended { lives: died, limit: limited.limit });
-        // One that died of it is started; one that others keep down isn't.
-        if died > 0 && !force.looping.contains_key(host) { self.bring_up(host, force) } else { Ok(()) }
+        for (host, node, limited) in lifted {
+            self.cluster.set_mortal(node, false);
+            let died = self.cluster.deaths(node) - limited.deaths;
+            force.ended.insert(host.clone(), Ended { lives: died, limit: limited.limit });
+            // One that died of it is started; one that others keep down isn't.
+            if died > 0 && !force.looping.contains_key(host) {
+                self.bring_up(host, force)?;
+            }
+        }
+        Ok(())
     }
 
     /// What is wrong with processes that a fault is about to hit.
@@ -394,7 +401,7 @@ impl Nemesis {
             if force.down().any(|down| down == host) {
                 return self.measure_state(host, force);
             }
-            tokio::time::sleep(LAST_WORDS).await;
+            tokio::time::sleep(ANSWERS / 100).await;
             said = self.cluster.tampered(node);
         }
         let (figure, count, words) = match harm {
