@@ -339,8 +339,12 @@ fn hosts_can_stay_on_their_own_network() {
     assert_eq!(tables(), "");
     // It stands for as long as anybody may need to log in and look.
     let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
-    let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(Stdio::null()).stderr(Stdio::null()));
-    eventually(Duration::from_secs(30), tables, |tables| tables.contains("inet duress-run-"));
+    let log = fs::File::create(at("said")).unwrap();
+    let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(log.try_clone().unwrap()).stderr(log));
+    let look = || (tables(), run.0.try_wait().unwrap());
+    let (seen, ended) =
+        eventually(BOUND, look, |(tables, ended)| tables.contains("inet duress-run-") || ended.is_some());
+    assert_eq!(ended, None, "{seen}{}", fs::read_to_string(at("said")).unwrap());
     run.0.kill().unwrap();
     run.0.wait().unwrap();
     eventually(Duration::from_secs(20), tables, String::is_empty);
