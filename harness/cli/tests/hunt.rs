@@ -27,6 +27,12 @@ fn found(args: &[&str]) -> serde_json::Value {
     let out = tempfile::tempdir().unwrap();
     let (code, results) = hunt(args, out.path());
     assert_eq!(code, Some(1), "{results:#}");
+    // How far shrinking gets in some seconds depends on the machine, which is not what is tested.
+    const PATIENT: &str = "4m";
+    let is_long = results["findings"].as_array().unwrap().iter().any(|finding| finding["faults"].as_u64() > Some(5));
+    if let Some(at) = args.iter().position(|arg| *arg == "--shrink").filter(|at| is_long && args[at + 1] != PATIENT) {
+        return found(&[&args[..=at], &[PATIENT], &args[at + 2..]].concat());
+    }
     for finding in results["findings"].as_array().unwrap() {
         assert!(finding["faults"].as_u64().unwrap() <= 5, "{finding:#}");
         let repro = PathBuf::from(finding["repro"].as_str().unwrap());
