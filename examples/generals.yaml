@@ -17,6 +17,9 @@ target:
   kind: generals
   nodes: 4
   traitors: 1
+  # Who is late by a round counts as a liar, and a busy machine keeps a process waiting for tenths of a second.
+  round: 400ms
+  attempt_timeout: 4s
 
 workload: {kind: consensus, concurrency: 6, keys: 6, ops_per_key: 6, values: 1000}
 

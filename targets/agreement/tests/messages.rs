@@ -104,6 +104,21 @@ fn with_signatures_one_round_more_than_liars_is_enough_and_needed() {
     assert!(!agree(&obeyed(3, 1, true, 1)));
 }
 
+/// Once the first round began before the commander's disk had answered, and he alone obeyed.
+#[test]
+fn a_slow_disk_takes_no_time_from_a_round() {
+    let mut cluster = generals(4, 1, false, 2);
+    let mut effects = Effects::default();
+    let (now, request) = (cluster.0.now(), Request::Propose { thing: "d0".into(), value: 7 });
+    cluster.0.nodes[0].step(Input::Request { id: RequestId(0), request }, now, &mut effects);
+    assert!(effects.drain().all(|effect| matches!(effect, Effect::Append { .. } | Effect::Sync)));
+    let mut done = cluster.later(ROUND * 10, generals::Tick);
+    done.extend(cluster.0.step([(0, Input::Durable { through: 1 })]));
+    done.extend(cluster.propose("d0", &[(1, 8), (2, 9)]));
+    done.extend(cluster.later(ROUND * 3, generals::Tick));
+    assert_eq!(told(&done), [0, 1, 2].map(|node| (node, Some(7))));
+}
+
 fn pbft(nodes: u16, traitors: u16, seed: u64) -> Cluster<pbft::Pbft> {
     let config = pbft::Config { nodes, traitors, commit: true, seed, retry_after: ROUND, wait: ROUND * 10_000 };
     Cluster::new(&config, nodes)

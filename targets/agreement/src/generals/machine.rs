@@ -13,13 +13,14 @@
 //! A **liar** tells every other node what it should, and the rest that there is no order. It serves no clients.
 //!
 //! All of it rests on **rounds**: what is late doesn't count. Nodes tell their ends by their wall clocks. A node that was
-//! restarted takes no part in what began before; and a commander has on disk what he has given orders about.
+//! restarted takes no part in what began before; and a commander has on disk what he has given orders about. The
+//! first round begins when he has: rounds are time for messages, and no disk is waited for in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_machine::{
-    Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+    Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
 };
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +91,8 @@ pub struct Generals {
     started: Duration,
     /// What it gave orders about in earlier lives.
     forgotten: BTreeSet<Thing>,
+    /// Orders that it gives as soon as its log is durable up to their places.
+    intended: BTreeMap<Thing, (u64, i64)>,
     waiting: Waiting,
     /// Clients' proposals that the commander may not have heard of.
     asked: BTreeMap<Thing, i64>,
@@ -112,6 +115,7 @@ impl Machine for Generals {
             journal: Journal::default(),
             started: Duration::ZERO,
             forgotten: BTreeSet::new(),
+            intended: BTreeMap::new(),
             waiting: Waiting::default(),
             asked: BTreeMap::new(),
             heard: BTreeMap::new(),
@@ -126,7 +130,7 @@ impl Machine for Generals {
                 effects.observe(Observation::Status(self.status(now)));
                 effects.set_timer(Tick, self.config.round / 4);
             }
-            Input::Message { message: Message::Ask { thing, value }, .. } => self.command(thing, value, now, effects),
+            Input::Message { message: Message::Ask { thing, value }, .. } => self.intend(thing, value, effects),
             Input::Message { from, message: Message::Order { thing, given, order, path } } => {
                 if path.last() == Some(&from) {
                     self.receive(thing, given, order, path, now, effects);
@@ -142,11 +146,14 @@ impl Machine for Generals {
                 Some(order) => self.respond(id, Ok(*order), effects),
                 None => {
                     self.waiting.add(id, &thing, now.monotonic + self.config.wait);
-                    self.ask(&thing, value, now, effects);
+                    self.ask(&thing, value, effects);
                     self.asked.entry(thing).or_insert(value);
                 }
             },
-            Input::Durable { through } => self.journal.durable(through, effects),
+            Input::Durable { through } => {
+                self.journal.durable(through, effects);
+                self.command(now, effects);
+            }
             Input::Fenced { .. } => {}
         }
     }
@@ -170,20 +177,33 @@ impl Generals {
         in_turn(thing, 0, self.config.nodes)
     }
 
-    fn ask(&mut self, thing: &Thing, value: i64, now: Reading, effects: &mut Effects<Self>) {
+    fn ask(&mut self, thing: &Thing, value: i64, effects: &mut Effects<Self>) {
         let commander = self.commander(thing);
         if commander == self.me {
-            return self.command(thing.clone(), value, now, effects);
+            return self.intend(thing.clone(), value, effects);
         }
         effects.send(commander, Message::Ask { thing: thing.clone(), value });
     }
 
-    /// Gives an order, if it has not been given.
-    fn command(&mut self, thing: Thing, value: i64, now: Reading, effects: &mut Effects<Self>) {
-        let known =
-            self.decided.contains_key(&thing) || self.heard.contains_key(&thing) || self.forgotten.contains(&thing);
+    /// Writes down that an order is given, if it has not been.
+    fn intend(&mut self, thing: Thing, value: i64, effects: &mut Effects<Self>) {
+        let known = self.intended.contains_key(&thing)
+            || self.heard.contains_key(&thing)
+            || self.decided.contains_key(&thing)
+            || self.forgotten.contains(&thing);
         if self.commander(&thing) == self.me && !known {
             self.journal.append(thing.clone(), effects);
+            self.journal.sync(effects);
+            self.intended.insert(thing, (self.journal.written(), value));
+        }
+    }
+
+    /// Gives the orders that are on disk.
+    fn command(&mut self, now: Reading, effects: &mut Effects<Self>) {
+        let durable = self.journal.durable_position();
+        let (ready, later) = std::mem::take(&mut self.intended).into_iter().partition(|(_, (at, _))| *at <= durable);
+        self.intended = later;
+        for (thing, (_, value)) in ready {
             let heard = Heard {
                 given: now.wall,
                 orders: BTreeMap::from([(vec![self.me], Some(value))]),
@@ -196,7 +216,7 @@ impl Generals {
 
     /// Tells everybody an order on whose way he is not. A liar tells half of them.
     fn pass(
-        &mut self,
+        &self,
         thing: &Thing,
         given: Duration,
         order: Option<i64>,
@@ -205,8 +225,7 @@ impl Generals {
     ) {
         for to in (0..self.config.nodes).map(NodeId).filter(|node| !path.contains(node)) {
             let order = order.filter(|_| !self.lies() || to.0 % 2 == 1);
-            let message = Message::Order { thing: thing.clone(), given, order, path: path.clone() };
-            self.journal.when_durable(Effect::Send { to, message }, effects);
+            effects.send(to, Message::Order { thing: thing.clone(), given, order, path: path.clone() });
         }
     }
 
@@ -294,7 +313,7 @@ impl Generals {
         // The commander may not have heard that an order is wanted.
         let silent = self.asked.iter().filter(|(thing, _)| !self.heard.contains_key(*thing));
         for (thing, value) in silent.map(|(thing, value)| (thing.clone(), *value)).collect::<Vec<_>>() {
-            self.ask(&thing, value, now, effects);
+            self.ask(&thing, value, effects);
         }
     }
 }
