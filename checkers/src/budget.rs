@@ -41,6 +41,11 @@ impl Deadline {
         self.at.is_some_and(|at| Instant::now() >= at)
     }
 
+    /// When half of what is left is over.
+    pub(crate) fn halfway(self) -> Deadline {
+        Deadline::after(self.remaining() / 2)
+    }
+
     pub(crate) fn remaining(self) -> Duration {
         self.at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }

@@ -59,24 +59,11 @@ pub(super) struct Meter {
     pub(super) deadline: Deadline,
     pub(super) memory_bytes: usize,
     until_clock: u32,
-    /// After so many more looks at the clock it gives way to another method; 0: never.
-    patience: u32,
 }
 
 impl Meter {
     pub(super) fn new(deadline: Deadline, memory_bytes: usize) -> Meter {
-        Meter { deadline, memory_bytes, until_clock: 1, patience: 0 }
-    }
-
-    /// Has the search stop early, as if its time were over, after so many looks at the clock. These are counted and
-    /// not timed, so that it always stops at the same place.
-    pub(super) fn give_way_after(&mut self, looks: u32) {
-        self.patience = looks;
-    }
-
-    /// Whether it has not given way, or was never asked to; from now on it isn't.
-    pub(super) fn stayed(&mut self) -> bool {
-        std::mem::take(&mut self.patience) != 1
+        Meter { deadline, memory_bytes, until_clock: 1 }
     }
 }
 
@@ -305,10 +292,7 @@ impl<const N: usize> Frontier<N> {
         if self.bytes() > meter.memory_bytes {
             return Err(Limit::Memory);
         }
-        if meter.patience > 1 {
-            meter.patience -= 1;
-        }
-        if meter.deadline.passed() || meter.patience == 1 { Err(Limit::Time) } else { Ok(()) }
+        if meter.deadline.passed() { Err(Limit::Time) } else { Ok(()) }
     }
 
     /// Estimated bytes in use: a function of what is in it, not of what was before.

@@ -1,28 +1,28 @@
 //! One key after the other, each by the cheapest method that is sound for it.
 
+use super::dive::Dive;
 use super::frontier::Meter;
 use super::history::{History, Operation};
 use super::prepare::Problem;
 use super::search::Search;
 use super::sort::{Record, Sorted};
-use super::{KeyAnswer, Method, zones};
+use super::{KeyAnswer, Method, window, zones};
 use crate::Budget;
 use crate::budget::Deadline;
 use crate::register::Register;
 use crate::wgl::{self, Outcome};
 
-/// The forward search keeps every way in which operations without an end may have happened, and there may be very
-/// many. After so many looks at the clock, some milliseconds, the search in depth may try: where there is an order it
-/// often finds one soon.
-const PATIENCE: u32 = 40;
-/// To be long is not to be hard: one more look for so many operations.
-const OPERATIONS_PER_LOOK: usize = 16;
-/// That one gives way again after so many bytes.
-const FIRST_TRY: usize = 16 << 20;
+/// The first window has so many events for each operation that may be in progress; each next one so many times as many.
+const WINDOW: usize = 8;
+/// What the search of a window may use.
+const WINDOW_BYTES: usize = 4 << 20;
 
 /// Judges keys one after the other, in memory that is used again.
 pub(super) struct Judge {
     problem: Problem,
+    dive: Dive,
+    /// How many events of the problem the dive has found an order of.
+    reached: usize,
     search: Search,
     meter: Meter,
     certify: bool,
@@ -31,7 +31,7 @@ pub(super) struct Judge {
 impl Judge {
     pub(super) fn new(deadline: Deadline, memory_bytes: usize, certify: bool) -> Judge {
         let meter = Meter::new(deadline, memory_bytes);
-        Judge { problem: Problem::default(), search: Search::default(), meter, certify }
+        Judge { problem: Problem::default(), dive: Dive::new(), reached: 0, search: Search::default(), meter, certify }
     }
 
     /// Judges operations that are all of one key.
@@ -62,11 +62,16 @@ impl Judge {
 
     fn answer(&self, mut outcome: Outcome, method: Method) -> KeyAnswer {
         rename(&mut outcome, |op| self.problem.ids[op] as usize);
+        if let Outcome::Unknown { valid_up_to, .. } = &mut outcome {
+            let returns = self.problem.events[..self.reached].iter().filter(|event| *event % 2 == 1);
+            *valid_up_to = returns.count().max(*valid_up_to);
+        }
         KeyAnswer { outcome, method, completed: self.problem.completed }
     }
 
     fn outcome(&mut self) -> (Outcome, Method) {
-        let Judge { problem, search, meter, certify } = self;
+        let Judge { problem, dive, reached, search, meter, certify } = self;
+        *reached = 0;
         if let Some(op) = problem.refuted {
             return (Outcome::NotLinearizable { stuck: op as usize }, Method::Refutation);
         }
@@ -77,27 +82,46 @@ impl Judge {
             return (Outcome::Linearizable { order }, Method::Zones);
         }
         // Who asks for an order gets that of one method, however often the search was continued.
-        let patience = PATIENCE + (problem.ops.len() / OPERATIONS_PER_LOOK) as u32;
-        meter.give_way_after(if problem.pending && !*certify { patience } else { 0 });
-        let forward = search.run(problem, meter, *certify);
-        let gave_way = !meter.stayed();
-        if let Some(outcome) = forward.filter(|_| !gave_way) {
+        if !*certify {
+            *reached = dive.reach(problem, meter.deadline.halfway());
+            if *reached == problem.events.len() {
+                return (Outcome::Linearizable { order: Vec::new() }, Method::Dive);
+            }
+            if let Some(stuck) = refuted_nearby(problem, *reached, search, meter) {
+                return (Outcome::NotLinearizable { stuck }, Method::Configurations);
+            }
+        }
+        if let Some(outcome) = search.run(problem, meter, *certify) {
             return (outcome, Method::Configurations);
         }
-        let (register, (entries, ids)) = (Register(problem.initial), problem.entries());
-        let memory = if gave_way { meter.memory_bytes.min(FIRST_TRY) } else { meter.memory_bytes };
-        let mut outcome = wgl::search_until(register, &entries, meter.deadline, memory);
-        if let (Outcome::Unknown { .. }, true) = (&outcome, gave_way)
-            && let Some(outcome) = search.resume(problem, meter)
-        {
-            return (outcome, Method::Configurations);
-        }
+        let (entries, ids) = problem.entries();
+        let mut outcome = wgl::search_until(Register(problem.initial), &entries, meter.deadline, meter.memory_bytes);
         match &mut outcome {
             Outcome::Linearizable { order } if !*certify => order.clear(),
             _ => rename(&mut outcome, |entry| ids[entry]),
         }
         (outcome, Method::WingGongLowe)
     }
+}
+
+/// The operation that returns at an event, if some events before it show that no order gets past there.
+fn refuted_nearby(problem: &Problem, event: usize, search: &mut Search, meter: &Meter) -> Option<usize> {
+    // A window may be harder than the whole: its prelude is as wide as the values are many that may be held.
+    let meter = &mut Meter::new(meter.deadline, meter.memory_bytes.min(WINDOW_BYTES));
+    let blamed = problem.events[event] / 2;
+    let mut part = Problem::default();
+    let lengths = std::iter::successors(Some(WINDOW * problem.widest.max(1)), |length| length.checked_mul(WINDOW));
+    for length in lengths.take_while(|length| *length < event / 2) {
+        let records = window::of(problem, (event - length) as u32, event as u32);
+        part.fill(window::OTHER, || records.iter().copied());
+        match search.run(&part, meter, false)? {
+            // What fails later may only lack what was called later.
+            Outcome::NotLinearizable { stuck } if part.ids[stuck] == blamed => return Some(blamed as usize),
+            Outcome::Unknown { .. } => return None,
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Calls operations by other names.

@@ -24,6 +24,11 @@ impl<const N: usize> Mask<N> {
     }
 
     #[inline]
+    pub(super) fn toggle(&mut self, slot: usize) {
+        self.0[slot / 64] ^= 1 << (slot % 64);
+    }
+
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.0.iter().fold(0, |all, word| all | word) == 0
     }

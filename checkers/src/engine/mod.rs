@@ -4,7 +4,8 @@
 //! A history of many registers is linearizable if and only if that of each is (Herlihy and Wing,
 //! TOPLAS 1990, §3.3), so each key is judged apart: refuted cheaply where a value is seen that
 //! nobody can have set; by zones where every value is written at most once
-//! and there is no cas; else by a forward search over configurations at returns.
+//! and there is no cas; else by a dive for one order, and where that gets stuck by a forward search over
+//! configurations at returns: of the last few events first, then of all.
 //! [`crate::wgl`] stays the oracle that this is tested against, and the fallback for what has more
 //! operations in progress at once than the search's masks hold.
 //!
@@ -16,6 +17,7 @@
 
 mod antichain;
 mod certificate;
+mod dive;
 mod frontier;
 mod growing;
 mod history;
@@ -29,6 +31,7 @@ mod search;
 mod sort;
 mod values;
 pub mod verify;
+mod window;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -52,6 +55,8 @@ pub enum Method {
     Refutation,
     /// The zones of Gibbons and Korach.
     Zones,
+    /// A search in depth that takes the likeliest steps only.
+    Dive,
     /// The forward search over configurations.
     Configurations,
     /// Wing, Gong and Lowe's search.

@@ -125,6 +125,15 @@ fn until(history: &History, last: u32) -> Vec<Operation> {
     cut.filter(|op| op.returned != PENDING || matches!(op.action, Action::Write(_) | Action::Cas { .. })).collect()
 }
 
+/// Where there is no order, the operation that is blamed.
+fn stuck(answer: &engine::KeyAnswer) -> Option<usize> {
+    match answer.outcome {
+        Outcome::Linearizable { .. } => None,
+        Outcome::NotLinearizable { stuck } => Some(stuck),
+        Outcome::Unknown { .. } => panic!("{answer:?}"),
+    }
+}
+
 fn histories() -> u64 {
     std::env::var("DURESS_FUZZ").ok().and_then(|n| n.parse().ok()).unwrap_or(200_000)
 }
@@ -153,9 +162,12 @@ fn the_engine_agrees_with_the_naive_search() {
             }
             Outcome::Unknown { .. } => panic!("seed {seed}: {answer:?} {history:#?}"),
         }
+        let quick = &engine::check(&history, &Budget::default(), false)[0];
+        assert_eq!(stuck(quick), stuck(answer), "seed {seed}: {quick:?} {history:#?}");
+        *by_method.entry((quick.method, expected)).or_insert(0u64) += u64::from(quick.method != answer.method);
     }
     println!("{by_method:?}");
-    for method in [Method::Zones, Method::Configurations] {
+    for method in [Method::Zones, Method::Dive, Method::Configurations] {
         assert!(by_method.get(&(method, true)).is_some_and(|n| *n > histories() / 100), "{by_method:?}");
     }
     for method in [Method::Refutation, Method::Configurations] {
@@ -290,12 +302,13 @@ fn a_budget_that_runs_out_is_unknown() {
         operations.push(Operation { key: 0, action: Action::Write(i % 3), invoked: 200 + i, returned: PENDING });
     }
     operations.push(Operation { key: 0, action: Action::Read(4), invoked: 900, returned: 950 });
+    // Who asks for an order has that search alone.
     let history = History { operations, keys: 1, initial: 0 };
     let none = Budget { time: std::time::Duration::ZERO, ..Budget::default() };
-    let answer = &engine::check(&history, &none, false)[0];
+    let answer = &engine::check(&history, &none, true)[0];
     assert!(matches!(answer.outcome, Outcome::Unknown { limit: Limit::Time, .. }), "{answer:?}");
     let small = Budget { memory_bytes: 100_000, ..Budget::default() };
-    let answer = &engine::check(&history, &small, false)[0];
+    let answer = &engine::check(&history, &small, true)[0];
     assert!(matches!(answer.outcome, Outcome::Unknown { limit: Limit::Memory, .. }), "{answer:?}");
 }
 
@@ -323,11 +336,10 @@ fn a_search_goes_on_where_a_budget_ended_it() {
     }
 }
 
-/// Where much is pending the search forward gives way to the one in depth, and takes over again where that one needs
-/// too much memory. Whoever asks for an order has the first alone.
+/// Whoever asks for an order has the forward search alone.
 #[test]
-fn giving_way_changes_no_verdict() {
-    let mut gave_way = 0;
+fn diving_changes_no_verdict_where_much_is_in_progress_and_pending() {
+    let mut dived = 0;
     for seed in 0..60 {
         let anomaly = [None, Some(Anomaly::StaleRead)][seed as usize % 2];
         let indeterminate = [0.03, 0.06, 0.1][seed as usize % 3];
@@ -336,15 +348,52 @@ fn giving_way_changes_no_verdict() {
         let history = registers(Seed(seed), &options).history;
         let [forward, either] =
             [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
-        let stuck = |answer: &engine::KeyAnswer| match answer.outcome {
-            Outcome::Linearizable { .. } => None,
-            Outcome::NotLinearizable { stuck } => Some(stuck),
-            Outcome::Unknown { .. } => panic!("seed {seed}: {answer:?}"),
-        };
         assert_eq!(stuck(&forward), stuck(&either), "seed {seed}");
-        gave_way += u32::from(either.method == engine::Method::WingGongLowe);
+        dived += u32::from(either.method == Method::Dive);
     }
-    assert!(gave_way > 0, "the histories were too easy");
+    assert!(dived > 30, "{dived}");
+}
+
+/// Long enough for choices to be forgotten, and for windows that begin in the middle of things.
+#[test]
+fn dives_and_windows_change_no_answer() {
+    let (mut dived, mut invalid) = (0, 0);
+    for seed in 0..histories() / 20 {
+        let draw = |key, below: usize| Seed(seed).decide(&[key]).below(below as u64) as usize;
+        let (clients, values) = (2 + draw(0, 6) as u32, [Some(3), Some(8), Some(40), None][draw(1, 4)]);
+        let indeterminate = [0.0, 0.0, 0.02][draw(2, 3)];
+        let options = Options { operations: 300, clients, values, indeterminate, ..Options::default() };
+        let mut history = registers(Seed(seed), &options).history;
+        for damage in 1..=draw(3, 4) as u64 {
+            let victim = 150 + draw(10 * damage, 150);
+            let (Action::Read(value) | Action::Write(value) | Action::Cas { to: value, .. } | Action::Differs(value)) =
+                history.operations[victim - draw(10 * damage + 1, 20)].action;
+            history.operations[victim].action =
+                [Action::Read, Action::Write, Action::Differs][draw(10 * damage + 2, 3)](value);
+        }
+        let [exact, quick] =
+            [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
+        assert_eq!(stuck(&quick), stuck(&exact), "seed {seed}");
+        dived += u64::from(quick.method == Method::Dive);
+        invalid += u64::from(quick.method == Method::Configurations && stuck(&quick).is_some());
+    }
+    assert!(dived.min(invalid) > histories() / 100, "{dived} dived, {invalid} invalid");
+}
+
+/// The search of all configurations needs more memory than this for twenty clients, and a hundred times the time.
+#[test]
+fn a_crowded_register_needs_no_search_of_all_configurations() {
+    let options = Options { operations: 20_000, clients: 20, values: Some(5), ..Options::default() };
+    let mut history = registers(Seed(1), &options).history;
+    let budget = Budget { memory_bytes: 20_000, ..Budget::default() };
+    assert!(matches!(engine::check(&history, &budget, true)[0].outcome, Outcome::Unknown { .. }));
+    assert_eq!(stuck(&engine::check(&history, &budget, false)[0]), None);
+    // Nor does what is wrong with it, long after the crowd has left.
+    let end = 2 * history.operations.len() as u32;
+    let alone = (0..400).map(|at| Action::Write(at % 2)).chain([Action::Read(0)]).zip((end..).step_by(2));
+    history.operations.extend(alone.map(|(action, at)| Operation { key: 0, action, invoked: at, returned: at + 1 }));
+    let answer = KeySearch::new(&history, 0, false).resume(&budget).clone();
+    assert_eq!(stuck(&answer), Some(history.operations.len() - 1));
 }
 
 #[test]

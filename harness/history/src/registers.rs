@@ -32,6 +32,15 @@ impl Action {
         }
     }
 
+    /// The one value that a register must hold for it, if there is only one.
+    #[inline]
+    pub fn needs(self) -> Option<u32> {
+        match self {
+            Action::Read(value) | Action::Cas { from: value, .. } => Some(value),
+            Action::Write(_) | Action::Differs(_) => None,
+        }
+    }
+
     /// The same action with other values.
     #[inline]
     pub fn map(self, mut value: impl FnMut(u32) -> u32) -> Action {
