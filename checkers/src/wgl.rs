@@ -10,6 +10,8 @@
 //!   the state may come next and gives its recorded result, it can be moved to the front of any
 //!   linearization of what remains. (Not so for one that only happens to change nothing here: a
 //!   write of the value already held may be needed later.)
+//! - *What returns first is tried first.* One that is in progress for long and is taken too soon shows that only when
+//!   it is over, after every order of all that happened meanwhile has been tried.
 //! - *Indeterminate operations* may come at any time after their invocation, or never. They are
 //!   kept apart from the list, are never required, and are tried last and only where they change
 //!   the state. A configuration that has used up more of them than one seen before, and is the
@@ -101,6 +103,30 @@ where
     Search::new(initial, operations).run(deadline, memory_bytes)
 }
 
+/// Looks for an order for at most half of the time that is left, without coming back to a configuration because other
+/// indeterminate operations lead there, too: where many of those are alike, that is nearly all of a search. If it finds
+/// none, `exact` has the say.
+pub(crate) fn thrifty_or<S>(
+    initial: S,
+    operations: &[Entry<S::Op, S::Ret>],
+    (deadline, memory_bytes): (Deadline, usize),
+    exact: impl FnOnce() -> Outcome,
+) -> Outcome
+where
+    S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
+{
+    let mut search = Search { thrifty: true, ..Search::new(initial, operations) };
+    if let found @ Outcome::Linearizable { .. } = search.run(deadline.halfway(), memory_bytes) {
+        return found;
+    }
+    let reached = search.furthest.0;
+    drop(search);
+    match exact() {
+        Outcome::Unknown { valid_up_to, limit } => Outcome::Unknown { valid_up_to: valid_up_to.max(reached), limit },
+        known => known,
+    }
+}
+
 /// How many configurations are explored between two looks at the clock.
 const CLOCK_INTERVAL: u32 = 256;
 
@@ -132,8 +158,8 @@ struct Branch<S> {
 /// Where to look for the next candidate.
 #[derive(Clone, Copy)]
 enum Cursor {
-    /// At this node of the list.
-    Node(usize),
+    /// At the determinate operation that so many return before.
+    Returned(usize),
     /// At this indeterminate operation.
     Indeterminate(usize),
 }
@@ -166,6 +192,8 @@ struct Search<'a, S: SequentialSpec> {
     /// Configurations seen, each with the sets of indeterminate operations that they had used.
     seen: HashMap<Configuration<S>, Vec<Box<[u64]>>, BuildHasherDefault<DefaultHasher>>,
     seen_bytes: usize,
+    /// Whether those sets are all taken for the same.
+    thrifty: bool,
     /// The latest first remaining return that any configuration had: everything that returned
     /// before it has an order. By rank among returns, and the operation.
     furthest: (usize, usize),
@@ -209,16 +237,17 @@ where
             branches: Vec::new(),
             seen: HashMap::default(),
             seen_bytes: 0,
+            thrifty: false,
             furthest: (0, 0),
         }
     }
 
-    fn run(mut self, deadline: Deadline, memory_bytes: usize) -> Outcome {
+    fn run(&mut self, deadline: Deadline, memory_bytes: usize) -> Outcome {
         if self.settle() {
             return self.found();
         }
         self.remember();
-        let mut cursor = Cursor::Node(self.list.first());
+        let mut cursor = Cursor::Returned(0);
         let mut until_clock = CLOCK_INTERVAL;
         loop {
             let Some((step, next)) = self.candidate(cursor) else {
@@ -235,10 +264,10 @@ where
                 return self.found();
             }
             cursor = if self.remember() {
-                Cursor::Node(self.list.first())
+                Cursor::Returned(0)
             } else {
                 // Just pushed, so there is a branch to retreat from.
-                self.retreat().unwrap_or(Cursor::Node(self.list.first()))
+                self.retreat().unwrap_or(Cursor::Returned(0))
             };
             if self.seen_bytes > memory_bytes {
                 return Outcome::Unknown { valid_up_to: self.furthest.0, limit: Limit::Memory };
@@ -256,14 +285,14 @@ where
     /// The next operation at or after the cursor that may come now, and the state it leads to.
     fn candidate(&self, cursor: Cursor) -> Option<(Step, S)> {
         let from = match cursor {
-            Cursor::Node(mut node) => {
-                while let Some(i) = self.list.call(node) {
+            Cursor::Returned(mut from) => {
+                while let Some(i) = self.list.calls().filter(|i| self.rank[*i] >= from).min_by_key(|i| self.rank[*i]) {
                     let entry = &self.entries[self.returned[i]];
                     let mut state = self.state.clone();
                     if entry.returned.as_ref().is_some_and(|(_, ret)| state.is_valid_step(&entry.op, ret)) {
                         return Some((Step::Returned(i), state));
                     }
-                    node = self.list.next[node];
+                    from = self.rank[i] + 1;
                 }
                 0
             }
@@ -348,7 +377,7 @@ where
         }
         self.state = branch.state;
         Some(match branch.chosen {
-            Step::Returned(i) => Cursor::Node(self.list.next[i * 2]),
+            Step::Returned(i) => Cursor::Returned(self.rank[i] + 1),
             Step::Indeterminate(i) => Cursor::Indeterminate(i + 1),
         })
     }
@@ -357,7 +386,7 @@ where
     fn remember(&mut self) -> bool {
         let (skipped, words) = self.linearized.window();
         let key = Configuration { skipped, words: words.into(), state: self.state.clone() };
-        let used = self.used.trimmed();
+        let used = if self.thrifty { &[] } else { self.used.trimmed() };
         let key_bytes = words.len() * 8 + size_of::<Configuration<S>>() + CONFIGURATION_OVERHEAD;
         let sets = self.seen.entry(key).or_default();
         if sets.iter().any(|set| is_subset(set, used)) {
@@ -368,7 +397,7 @@ where
         true
     }
 
-    fn found(self) -> Outcome {
+    fn found(&self) -> Outcome {
         let entry = |step: &Step| match step {
             Step::Returned(i) => self.returned[*i],
             Step::Indeterminate(i) => self.indeterminate[*i],
@@ -406,6 +435,11 @@ impl List {
 
     fn first(&self) -> usize {
         self.next[self.end]
+    }
+
+    /// The operations that are called before the first return.
+    fn calls(&self) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(self.first()), |node| Some(self.next[*node])).map_while(|node| self.call(node))
     }
 
     /// The operation that is called at a node.

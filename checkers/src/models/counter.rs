@@ -108,29 +108,18 @@ impl SequentialSpec for Rising<'_> {
     }
 }
 
-/// What is soon known of calls among which some have an unknown outcome: the search would try every sum of those at
-/// every dead end.
-fn shortcut(entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize) -> Option<Outcome> {
-    if entries.iter().all(|entry| entry.returned.is_some()) || entries.iter().any(|entry| entry.op == CounterOp::Forget)
-    {
-        return None;
-    }
-    if let Some(proof) = proofs::counter(entries) {
-        return proof.outcome(entries);
-    }
-    let mut unseen = Vec::new();
+/// What is read, ascending, if the count only rises.
+fn counts(entries: &Entries<Counter>) -> Option<Vec<i128>> {
+    let mut counts = Vec::new();
     for entry in entries {
         match (entry.op, entry.returned) {
             (CounterOp::Add(..0), _) => return None,
-            (_, Some((_, CounterRet::Count(count)))) => unseen.push(count),
+            (_, Some((_, CounterRet::Count(count)))) => counts.push(count),
             _ => {}
         }
     }
-    unseen.sort_unstable();
-    let rising = Rising { count: 0, unseen: &unseen };
-    // It looks ahead, so it can't tell at which return a history fails.
-    Some(wgl::search_until(rising, entries, deadline, memory_bytes.min(forward::FIRST_TRY)))
-        .filter(|outcome| matches!(outcome, Outcome::Linearizable { .. }))
+    counts.sort_unstable();
+    Some(counts)
 }
 
 /// Counters, one per key, zero at first.
@@ -165,8 +154,25 @@ impl Object for Counters {
     }
 
     fn search(&self, entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
-        shortcut(entries, deadline, memory_bytes)
-            .unwrap_or_else(|| forward::either(self.initial(), entries, deadline, memory_bytes, certify))
+        let exact = || forward::either(self.initial(), entries, deadline, memory_bytes, certify);
+        // That would try every sum of the adds of unknown outcome at every dead end.
+        if entries.iter().all(|entry| entry.returned.is_some())
+            || entries.iter().any(|entry| entry.op == CounterOp::Forget)
+        {
+            return exact();
+        }
+        if let Some(outcome) = proofs::counter(entries).and_then(|proof| proof.outcome(entries)) {
+            return outcome;
+        }
+        let Some(unseen) = counts(entries) else { return exact() };
+        // It looks ahead, so it can't tell at which return a history fails.
+        let rising = Rising { count: 0, unseen: &unseen };
+        wgl::thrifty_or(rising.clone(), entries, (deadline, memory_bytes), || {
+            match wgl::search_until(rising, entries, deadline, memory_bytes.min(forward::FIRST_TRY)) {
+                found @ Outcome::Linearizable { .. } => found,
+                _ => exact(),
+            }
+        })
     }
 
     fn learns(&self) -> bool {

@@ -193,19 +193,29 @@ impl SequentialSpec for Trail<'_> {
     type Op = Move;
     type Ret = Moved;
 
+    /// Only calls of unknown outcome come here. One that leads to what nobody sees is of no use to any other, so it has no
+    /// effect, and the search leaves it out.
     fn invoke(&mut self, op: &Move) -> Moved {
-        match *op {
-            Move::Get => return Moved::Text(self.at),
-            Move::Put(text, _) => self.at = self.prefixes.after(self.prefixes.start, text),
-            Move::Append(text, _) => self.at = self.prefixes.after(self.at, text),
-        }
+        self.at = Some(self.after(*op)).filter(|at| *at != UNSEEN).unwrap_or(self.at);
         Moved::Done
     }
 
     fn is_valid_step(&mut self, op: &Move, ret: &Moved) -> bool {
-        let fits = self.invoke(op) == *ret;
-        let read = matches!(op, Move::Put(_, true) | Move::Append(_, true));
-        fits && !(read && self.at == UNSEEN)
+        self.at = self.after(*op);
+        match op {
+            Move::Get => *ret == Moved::Text(self.at),
+            Move::Put(_, read) | Move::Append(_, read) => *ret == Moved::Done && !(*read && self.at == UNSEEN),
+        }
+    }
+}
+
+impl Trail<'_> {
+    fn after(&self, op: Move) -> u32 {
+        match op {
+            Move::Get => self.at,
+            Move::Put(text, _) => self.prefixes.after(self.prefixes.start, text),
+            Move::Append(text, _) => self.prefixes.after(self.at, text),
+        }
     }
 }
 

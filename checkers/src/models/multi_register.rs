@@ -11,7 +11,7 @@ use super::values::{NIL, Values};
 use super::{cannot, forward};
 use crate::budget::Deadline;
 use crate::register::{RegisterOp, RegisterRet};
-use crate::wgl::{Entry, Outcome};
+use crate::wgl::{self, Entry, Outcome};
 
 /// Registers and what they hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -217,7 +217,9 @@ impl Object for MultiRegisters {
         memory_bytes: usize,
         certify: bool,
     ) -> Outcome {
-        let search = |entries| forward::either(self.initial(), entries, deadline, memory_bytes, certify);
+        let search = |entries: &Entries<MultiRegister>| {
+            forward::either(self.initial(), entries, deadline, memory_bytes, certify)
+        };
         if entries.iter().all(|entry| entry.returned.is_some())
             || entries.iter().any(|entry| entry.op == [Step::Forget])
         {
@@ -227,7 +229,9 @@ impl Object for MultiRegisters {
             return outcome;
         }
         let (settled, origins) = settled(entries);
-        match search(&settled) {
+        // That looks ahead, so it can't tell at which return a history fails.
+        let postponed = postponed(&settled, &origins, entries);
+        match wgl::thrifty_or(self.initial(), &postponed, (deadline, memory_bytes), || search(&settled)) {
             Outcome::Linearizable { order } => {
                 Outcome::Linearizable { order: order.into_iter().map(|at| origins[at].call).collect() }
             }
@@ -306,6 +310,42 @@ fn settled(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, Seen>>, Ve
         Some((entry, Origin { call, ends_with }))
     };
     entries.iter().enumerate().filter_map(settle).unzip()
+}
+
+/// Settled calls, of which those that were given a return begin later: not before what changed one of the registers that
+/// they are seen in, and was over before they were seen. Taken any sooner they would fail, but only much later.
+fn postponed(
+    settled: &Entries<MultiRegister>,
+    origins: &[Origin],
+    entries: &Entries<MultiRegister>,
+) -> Vec<Entry<Vec<Step>, Seen>> {
+    // Of each register: the ends of its writes, ascending, and the latest invocation among them so far.
+    let mut changes: HashMap<u32, Vec<(u64, u64)>> = HashMap::new();
+    for entry in entries {
+        for (step, (end, _)) in entry.op.iter().zip(entry.returned.iter().cycle()) {
+            if let Step::Write(register, _) = step {
+                changes.entry(*register).or_default().push((*end, entry.invoked));
+            }
+        }
+    }
+    for writes in changes.values_mut() {
+        writes.sort_unstable();
+        (1..writes.len()).for_each(|at| writes[at].1 = writes[at].1.max(writes[at - 1].1));
+    }
+    let postpone = |(entry, origin): (&Entry<Vec<Step>, Seen>, &Origin)| {
+        let witness = &entries[origin.ends_with];
+        let read =
+            witness.op.iter().filter_map(|step| if let Step::Read(register) = step { Some(register) } else { None });
+        let seen = read.zip(witness.returned.iter().flat_map(|(_, seen)| seen));
+        let own = seen
+            .filter(|(register, value)| value.is_some_and(|value| entry.op.contains(&Step::Write(**register, value))));
+        let after = own.filter(|_| origin.call != origin.ends_with).filter_map(|(register, _)| {
+            let writes = changes.get(register)?;
+            Some(writes[..writes.partition_point(|(end, _)| *end < witness.invoked)].last()?.1)
+        });
+        Entry { invoked: after.fold(entry.invoked, u64::max), ..entry.clone() }
+    };
+    settled.iter().zip(origins).map(postpone).collect()
 }
 
 /// Disjoint sets of registers.

@@ -104,8 +104,8 @@ fn long_histories_have_short_stories() {
 
 #[test]
 fn many_timeouts_leave_no_doubt() {
-    for model in ["multi-register", "counter"] {
-        let request = Request { operations: 2_000, indeterminate: 0.05, ..Request::default() };
+    for model in ["multi-register", "counter", "kv"] {
+        let request = Request { operations: 20_000, indeterminate: 0.05, ..Request::default() };
         let history = imported(model, Seed(1), &request).expect("the model is known").history;
         assert_eq!(judge(model, &history, true).verdict, Verdict::Valid, "{model}");
     }
