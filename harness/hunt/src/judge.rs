@@ -96,7 +96,13 @@ pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judg
     match Run::new(&run.events, false) {
         Err(malformed) => judgement.unknown = Some(format!("the history makes no sense: {malformed}")),
         Ok(history) => {
-            for report in check_all(&history, checkers, &(*budget).into()).reports {
+            let check = || check_all(&history, checkers, &(*budget).into()).reports;
+            let mut reports = check();
+            // Budgets go by the clock, which runs on while a hunt is stopped or kept waiting.
+            if reports.iter().any(Report::gave_up) {
+                reports = check();
+            }
+            for report in reports {
                 let core = report.core.iter().map(|at| history.spans[*at].invoked).collect();
                 judgement.add(report, core, matches!(run.ended, Ended::Complete { .. }));
             }

@@ -1,10 +1,10 @@
 //! Runs that end badly: a node's code panics, nobody ever answers, nodes don't answer any more.
 //! Each is found, shrunk and counted; a harness that fails is no finding.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use duress_checkers::Judge;
+use duress_checkers::{Budget, Class, Judge, Report, Run, Settings};
 use duress_history::{Function, Op, Outcome, Process, Value};
 use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
 use duress_machine::client::{self, Answer, Disposition, Policy};
@@ -247,4 +247,35 @@ fn a_harness_that_fails_is_no_finding() {
     let (_, said) = hunted.broken.expect("it is known");
     assert_eq!(said, "the harness is out of order");
     assert!(hunted.runs < 1_000, "and the hunt ended");
+}
+
+/// Runs out of time so often, as any search does whose process is stopped for a while.
+struct KeptWaiting(AtomicU32);
+
+impl Judge for KeptWaiting {
+    fn name(&self) -> &'static str {
+        "kept-waiting"
+    }
+
+    fn about(&self) -> &'static str {
+        "nothing"
+    }
+
+    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+        if self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err() {
+            return Report::valid(self.name(), "In time.");
+        }
+        let mut report = Report::unknown(self.name(), Class::Inconclusive, "Out of time.");
+        report.figure(Report::GIVEN_UP, 1.0);
+        report
+    }
+}
+
+#[test]
+fn a_search_that_ran_out_of_time_is_tried_once_more() {
+    let mut toys = Toys { world: World::new(), fleet: Typed::new(Flaw::None, Clients), flaw: Flaw::None };
+    let run = toys.simulate(&Case::of(&scenario()));
+    let unknown =
+        |times: u32| duress_hunt::judge(&run, &[Box::new(KeptWaiting(times.into()))], &Budget::default()).unknown;
+    assert_eq!([1, 2].map(unknown), [None, Some("Out of time.".to_owned())]);
 }
