@@ -147,8 +147,19 @@ pub(crate) fn show(judged: &Judged, directory: &RunDir, scenario: &Scenario, aga
 /// that is so by the rules of the target's configuration; or what a target that relies on time never promised.
 fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Option<String> {
     let facts = scenario.target.facts();
-    if judged.results.verdict == Verdict::Invalid && facts.synchronous && scenario.faults != Faults::None {
-        return Some(format!("It assumes that {}. What faults beyond that do to it is their price.", facts.assumes));
+    if judged.results.verdict == Verdict::Invalid && facts.synchronous {
+        if scenario.faults != Faults::None {
+            return Some(format!(
+                "It assumes that {}. What faults beyond that do to it is their price.",
+                facts.assumes
+            ));
+        }
+        if !directory.is_simulated() && facts.caveat().is_none() {
+            let assumes = &facts.assumes;
+            return Some(format!(
+                "It assumes that {assumes}. A busy machine can break that; the simulator (--world sim) doesn't."
+            ));
+        }
     }
     if let Some(price) = price_of_lies(scenario, &[]).filter(|_| judged.results.verdict == Verdict::Invalid) {
         return Some(price);
