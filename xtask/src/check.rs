@@ -1,6 +1,7 @@
 //! Exactly what CI checks.
 
 use std::path::Path;
+use std::process::Command;
 
 use clap::ValueEnum;
 
@@ -35,7 +36,10 @@ pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
 pub(crate) fn all(root: &Path) -> Result<(), String> {
     run_one(root, Step::Fmt)?;
     crate::run(cargo(root, &["test", "--workspace", "--no-run"]))?;
-    let mut lints = cargo(root, Step::Clippy.command());
+    let clippy = cargo(root, Step::Clippy.command());
+    // Clusters have timeouts to meet, and lints have none.
+    let mut lints = Command::new("nice");
+    lints.args(["-n", "19"]).arg(clippy.get_program()).args(clippy.get_args()).current_dir(root);
     // A folder of their own, or the tests would wait for its lock.
     lints.env("CARGO_TARGET_DIR", root.join("target/lints")).env("CARGO_BUILD_JOBS", "1");
     std::thread::scope(|scope| {

@@ -87,7 +87,8 @@ fn cargo(root: &Path, arguments: &[&str]) -> Command {
 /// Runs a command and shows what it does.
 fn run(mut command: Command) -> Result<(), String> {
     let words: Vec<_> = command.get_args().map(|word| word.to_string_lossy().into_owned()).collect();
-    let shown = format!("cargo {}", words.join(" "));
+    let program = Path::new(command.get_program()).file_name().unwrap_or_default().display();
+    let shown = format!("{program} {}", words.join(" "));
     println!("$ {shown}");
     match command.status() {
         Ok(status) if status.success() => Ok(()),

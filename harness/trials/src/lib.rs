@@ -95,7 +95,8 @@ mod tests {
     }
 
     fn counts(required: bool, filter: &[&str]) -> [u64; 4] {
-        let arguments = Arguments::from_iter(["test"].iter().chain(filter));
+        // What fails here as it should is not to be read as a failure of the suite.
+        let arguments = Arguments::from_iter(["test", "--logfile", "/dev/null"].iter().chain(filter));
         let ended = conclude(arguments, required, cases());
         [ended.num_passed, ended.num_failed, ended.num_ignored, ended.num_filtered_out]
     }

@@ -67,15 +67,15 @@ pub(crate) fn eventually<T: std::fmt::Debug>(
     mut look: impl FnMut() -> T,
     good: impl Fn(&T) -> bool,
 ) -> T {
-    let deadline = Instant::now() + bound;
+    let began = Instant::now();
     loop {
         let seen = look();
         if good(&seen) {
             return seen;
         }
-        assert!(Instant::now() < deadline, "still not so after {bound:?}; last seen: {seen:?}");
+        assert!(began.elapsed() < bound, "still not so after {bound:?}; last seen: {seen:?}");
         // Clusters beside this one need the processor.
-        std::thread::park_timeout(Duration::from_millis(1));
+        std::thread::park_timeout((began.elapsed() / 50).clamp(Duration::from_millis(1), Duration::from_millis(100)));
     }
 }
 

@@ -215,14 +215,7 @@ impl Generals {
     }
 
     /// Tells everybody an order on whose way he is not. A liar tells half of them.
-    fn pass(
-        &self,
-        thing: &Thing,
-        given: Duration,
-        order: Option<i64>,
-        path: Vec<NodeId>,
-        effects: &mut Effects<Self>,
-    ) {
+    fn pass(&self, thing: &Thing, given: Duration, order: Option<i64>, path: Vec<NodeId>, effects: &mut Effects<Self>) {
         for to in (0..self.config.nodes).map(NodeId).filter(|node| !path.contains(node)) {
             let order = order.filter(|_| !self.lies() || to.0 % 2 == 1);
             effects.send(to, Message::Order { thing: thing.clone(), given, order, path: path.clone() });
