@@ -7,39 +7,38 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::antichain::{Antichain, Configuration, Kinds};
+use super::frontier::Meter;
 use super::history::{Action, PENDING};
 use super::mask::Mask;
+use super::pending::Pending;
 use super::prepare::{Op, Problem};
-use crate::budget::Deadline;
 
 type Slots = Mask<1>;
 
-/// It goes back over so many choices for each operation that may be in progress.
-const CHOICES_PER_SLOT: usize = 16;
-/// It gives up after so many steps that led no further: some tenths of a second.
-const PATIENCE: u32 = 1 << 22;
-/// Sooner where operations are pending: it may have used one up long ago, which no going back mends.
-const PATIENCE_WITH_PENDING: u32 = 1 << 16;
+const NO_KINDS: Kinds<1> = Kinds { reads: Slots::EMPTY, writes: Slots::EMPTY, cas: Slots::EMPTY };
+
+/// It goes back over so many events for each operation that may be in progress.
+const EVENTS_PER_SLOT: usize = 512;
+/// An operation returns soon if it does within so many events for each that may be in progress.
+const SOON_PER_SLOT: u32 = 2;
+/// It gives up after so many steps that led no further: about a second.
+const PATIENCE: usize = 1 << 22;
+/// Sooner where operations are pending: it may have used one up long ago, which no going back mends. So many
+/// for each operation, which the forward search would have to go through instead.
+const PATIENCE_WITH_PENDING: usize = 32;
 /// Detours are looked for to so many values at most.
 const GOALS: usize = 64;
 /// So many steps are taken between two looks at the clock.
-const CLOCK_INTERVAL: u32 = 1 << 12;
+const CLOCK_INTERVAL: u64 = 1 << 12;
 
-/// How things are before an event; see [`super::antichain::Configuration`].
+/// How things are before an event; see [`Configuration`].
 #[derive(Clone, Copy)]
 struct State {
     at: usize,
     value: u32,
     done: Slots,
     absorbed: Slots,
-}
-
-impl State {
-    /// Never 0. Of two states that have the same, one may be taken for a dead end that is none.
-    fn print(&self) -> u64 {
-        let place = (self.at as u64) << 32 | u64::from(self.value);
-        (self.done.mix() ^ self.absorbed.mix().rotate_left(17) ^ place).wrapping_mul(0x94D0_49BB_1331_11EB) | 1
-    }
 }
 
 /// A return of an operation that has yet to take effect, and what was tried there.
@@ -103,15 +102,15 @@ pub(super) struct Dive {
     at: usize,
     slots: [Op; Slots::SLOTS],
     about: Vec<About>,
-    writes: Slots,
+    kinds: Kinds<1>,
     differs: Slots,
-    /// Reads and cas.
-    needing: Slots,
     /// Pending operations that were called and are not used.
     spare: Spare,
     choices: VecDeque<Choice>,
-    /// Prints of dead ends, each at a place that it chooses; a later one takes it over.
-    dead_ends: Vec<u64>,
+    /// How things have been at the returns that it came back to, as far as it may go back again.
+    visited: BTreeMap<usize, Antichain<1>>,
+    /// What is used of pending operations makes no difference to those.
+    nothing_pending: Pending,
 }
 
 impl Dive {
@@ -120,39 +119,40 @@ impl Dive {
             at: 0,
             slots: [Op { action: Action::Read(0), call: 0, ret: 0, slot: 0 }; Slots::SLOTS],
             about: Vec::new(),
-            writes: Slots::EMPTY,
+            kinds: NO_KINDS,
             differs: Slots::EMPTY,
-            needing: Slots::EMPTY,
             spare: Spare::default(),
             choices: VecDeque::new(),
-            dead_ends: Vec::new(),
+            visited: BTreeMap::new(),
+            nothing_pending: Pending::new(),
         }
     }
 
-    /// How many of a problem's events are found to have an order. If not all, the next is a return. 0 if more
-    /// operations are in progress at once than it can follow.
-    pub(super) fn reach(&mut self, problem: &Problem, deadline: Deadline) -> usize {
+    /// How many of a problem's events are found to have an order, in at most half of the time that is left. If not all,
+    /// the next is a return. 0 if more operations are in progress at once than it can follow.
+    pub(super) fn reach(&mut self, problem: &Problem, meter: &Meter) -> usize {
         if problem.widest > Slots::SLOTS {
             return 0;
         }
         self.reset(problem);
         let mut state = State { at: 0, value: problem.initial, done: Slots::EMPTY, absorbed: Slots::EMPTY };
-        let patience = if problem.pending { PATIENCE_WITH_PENDING } else { PATIENCE };
-        let (mut furthest, mut in_vain, mut steps) = (0, 0, 0u32);
-        loop {
+        let patience = if problem.pending { PATIENCE.min(PATIENCE_WITH_PENDING * problem.ops.len()) } else { PATIENCE };
+        let deadline = meter.deadline.halfway();
+        let (mut furthest, mut in_vain) = (0, 0);
+        for steps in 1u64.. {
             self.advance(problem, &mut state);
-            if state.at > furthest {
+            let further = state.at > furthest;
+            if further {
                 (furthest, in_vain) = (state.at, 0);
+                self.forget(furthest.saturating_sub(EVENTS_PER_SLOT * problem.widest));
             }
-            let late = steps.is_multiple_of(CLOCK_INTERVAL) && steps > 0 && deadline.passed();
-            if furthest == problem.events.len() || in_vain == patience || late {
-                return furthest;
+            let spent =
+                || deadline.passed() || self.visited.values().map(Antichain::bytes).sum::<usize>() > meter.memory_bytes;
+            if furthest == problem.events.len() || in_vain == patience || (steps % CLOCK_INTERVAL == 0 && spent()) {
+                break;
             }
-            (in_vain, steps) = (in_vain + 1, steps.wrapping_add(1));
-            if *self.place_of(&state) != state.print() {
-                if self.choices.len() > CHOICES_PER_SLOT * problem.widest {
-                    self.choices.pop_front();
-                }
+            in_vain += 1;
+            if further || self.is_new(&state) {
                 self.choices.push_back(Choice {
                     state,
                     tried: Slots::EMPTY,
@@ -161,26 +161,39 @@ impl Dive {
                     used: None,
                 });
             }
-            let Some(next) = self.next(problem) else { return furthest };
+            let Some(next) = self.next(problem) else { break };
             state = next;
         }
+        self.visited.clear();
+        furthest
     }
 
     fn reset(&mut self, problem: &Problem) {
         let none = Slots::EMPTY;
-        (self.at, self.writes, self.differs, self.needing) = (0, none, none, none);
+        (self.at, self.kinds, self.differs) = (0, NO_KINDS, none);
         self.about.clear();
         self.about.resize(problem.values.len(), About { reads: none, differs: none, cas_from: none, sets: none });
         self.spare.0.clear();
         self.choices.clear();
-        self.dead_ends.clear();
-        let worth = (problem.events.len() * problem.widest).next_power_of_two();
-        self.dead_ends.resize(worth.min(8 << problem.widest.min(13)), 0);
     }
 
-    fn place_of(&mut self, state: &State) -> &mut u64 {
-        let place = (state.print() >> 40) as usize & (self.dead_ends.len() - 1);
-        &mut self.dead_ends[place]
+    /// It will not go back to before an event.
+    #[inline]
+    fn forget(&mut self, before: usize) {
+        while self.choices.front().is_some_and(|choice| choice.state.at < before) {
+            self.choices.pop_front();
+        }
+        while let Some(oldest) = self.visited.first_entry().filter(|oldest| *oldest.key() < before) {
+            oldest.remove();
+        }
+    }
+
+    /// Notes a state, unless it has been in one that can do all that this can.
+    fn is_new(&mut self, state: &State) -> bool {
+        let mut configuration = Configuration::new(state.value, 0);
+        (configuration.done, configuration.absorbed) = (state.done, state.absorbed);
+        let visited = self.visited.entry(state.at).or_insert_with(Antichain::new);
+        visited.add(configuration, &self.kinds, &self.nothing_pending)
     }
 
     /// Goes on to the next return of an operation that has not taken effect, or to the end.
@@ -224,19 +237,20 @@ impl Dive {
         match op.action {
             Action::Read(value) => {
                 self.about[value as usize].reads.toggle(slot);
-                self.needing.toggle(slot);
+                self.kinds.reads.toggle(slot);
             }
             Action::Differs(value) => {
                 self.about[value as usize].differs.toggle(slot);
                 self.differs.toggle(slot);
+                self.kinds.reads.toggle(slot);
             }
             Action::Write(to) => {
                 self.about[to as usize].sets.toggle(slot);
-                self.writes.toggle(slot);
+                self.kinds.writes.toggle(slot);
             }
             Action::Cas { from, to } => {
                 self.about[from as usize].cas_from.toggle(slot);
-                self.needing.toggle(slot);
+                self.kinds.cas.toggle(slot);
                 self.about[to as usize].sets.toggle(slot);
             }
         }
@@ -260,15 +274,12 @@ impl Dive {
             }
             self.rewind(problem, state.at);
             let last = &problem.ops[problem.events[state.at] as usize / 2];
-            let step = self.likeliest(&choice, last).or_else(|| {
+            let step = self.likeliest(&choice, last, SOON_PER_SLOT * problem.widest as u32).or_else(|| {
                 choice.detours += 1;
                 self.detours(&state, last).get(choice.detours - 1).copied()
             });
             match step {
-                None => {
-                    *self.place_of(&state) = state.print();
-                    continue;
-                }
+                None => continue,
                 Some(Step::Absorbed) => {
                     choice.tried_absorbing = true;
                     state.done.set(last.slot as usize);
@@ -296,23 +307,23 @@ impl Dive {
         state.value = action.of(state.value).expect("only what fits is chosen");
         state.done = state.done.or(self.content_with(state.value));
         if let Action::Write(_) = action {
-            state.absorbed = state.absorbed.or(self.writes);
+            state.absorbed = state.absorbed.or(self.kinds.writes);
         }
     }
 
     #[inline]
     fn identical(&self, action: Action) -> Slots {
         match action {
-            Action::Write(to) => self.about[to as usize].sets.and(self.writes),
+            Action::Write(to) => self.about[to as usize].sets.and(self.kinds.writes),
             Action::Cas { from, to } => self.about[to as usize].sets.and(self.about[from as usize].cas_from),
             Action::Read(_) | Action::Differs(_) => Slots::EMPTY,
         }
     }
 
-    /// What has not been tried at the return of `last`. A cas comes first, as its chance may not come again; then the
-    /// shortest way on; then whatever somebody waits for.
+    /// What has not been tried at the return of `last`. A cas that returns within `soon` events comes first, as its chance
+    /// may not come again; then the shortest way on; then any cas, and writes that somebody waits for.
     #[inline]
-    fn likeliest(&self, choice: &Choice, last: &Op) -> Option<Step> {
+    fn likeliest(&self, choice: &Choice, last: &Op, soon: u32) -> Option<Step> {
         let State { value, done, absorbed, .. } = choice.state;
         let open = |slots: Slots| slots.without(done).without(choice.tried);
         let first = |slots: Slots| slots.slots().min_by_key(|slot| self.slots[*slot].ret).map(Step::Slot);
@@ -320,10 +331,13 @@ impl Dive {
             Action::Write(to) => !self.content_with(to).or(self.about[to as usize].cas_from).without(done).is_empty(),
             _ => false,
         };
-        if let Some(cas) = first(open(self.about[value as usize].cas_from)) {
-            return Some(cas);
+        let serves = last.action.needs().map_or(Slots::EMPTY, |needed| self.about[needed as usize].sets);
+        let cas = open(self.about[value as usize].cas_from);
+        let urgent = |slot: &usize| serves.has(*slot) || self.slots[*slot].ret < last.ret + soon;
+        if let Some(cas) = cas.slots().filter(urgent).min_by_key(|slot| self.slots[*slot].ret) {
+            return Some(Step::Slot(cas));
         }
-        let (writes, own) = (open(self.writes), last.slot as usize);
+        let (writes, own) = (open(self.kinds.writes), last.slot as usize);
         let absorbs = absorbed.has(own) && !choice.tried_absorbing;
         if writes.has(own) && (!absorbs || wanted(own)) {
             return Some(Step::Slot(own));
@@ -331,7 +345,7 @@ impl Dive {
         if absorbs {
             return Some(Step::Absorbed);
         }
-        let direct = last.action.needs().and_then(|needed| first(writes.and(self.about[needed as usize].sets)));
+        let direct = first(writes.and(serves)).or_else(|| first(cas));
         direct.or_else(|| {
             writes.slots().filter(|slot| wanted(*slot)).min_by_key(|slot| self.slots[*slot].ret).map(Step::Slot)
         })
@@ -343,7 +357,7 @@ impl Dive {
         if self.spare.0.is_empty() {
             return Vec::new();
         }
-        let waiting = self.needing.without(state.done).slots().map(|slot| &self.slots[slot]);
+        let waiting = self.kinds.reads.or(self.kinds.cas).without(state.done).slots().map(|slot| &self.slots[slot]);
         let mut goals: Vec<u32> = [last].into_iter().chain(waiting).filter_map(|op| op.action.needs()).collect();
         let (mut steps, mut at) = (Vec::new(), 0);
         while let Some(goal) = goals.get(at).copied().filter(|_| at < GOALS) {

@@ -83,12 +83,12 @@ impl Judge {
         }
         // Who asks for an order gets that of one method, however often the search was continued.
         if !*certify {
-            *reached = dive.reach(problem, meter.deadline.halfway());
+            *reached = dive.reach(problem, meter);
             if *reached == problem.events.len() {
                 return (Outcome::Linearizable { order: Vec::new() }, Method::Dive);
             }
             if let Some(stuck) = refuted_nearby(problem, *reached, search, meter) {
-                return (Outcome::NotLinearizable { stuck }, Method::Configurations);
+                return (Outcome::NotLinearizable { stuck }, Method::Window);
             }
         }
         if let Some(outcome) = search.run(problem, meter, *certify) {

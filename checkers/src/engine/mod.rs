@@ -57,6 +57,8 @@ pub enum Method {
     Zones,
     /// A search in depth that takes the likeliest steps only.
     Dive,
+    /// The forward search of the events before the return at which the dive got stuck.
+    Window,
     /// The forward search over configurations.
     Configurations,
     /// Wing, Gong and Lowe's search.

@@ -375,25 +375,23 @@ fn dives_and_windows_change_no_answer() {
             [true, false].map(|certify| engine::check(&history, &Budget::default(), certify).remove(0));
         assert_eq!(stuck(&quick), stuck(&exact), "seed {seed}");
         dived += u64::from(quick.method == Method::Dive);
-        invalid += u64::from(quick.method == Method::Configurations && stuck(&quick).is_some());
+        invalid += u64::from(quick.method == Method::Window);
     }
     assert!(dived.min(invalid) > histories() / 100, "{dived} dived, {invalid} invalid");
 }
 
-/// The search of all configurations needs more memory than this for twenty clients, and a hundred times the time.
+/// For twenty clients that takes a hundred times as long.
 #[test]
 fn a_crowded_register_needs_no_search_of_all_configurations() {
     let options = Options { operations: 20_000, clients: 20, values: Some(5), ..Options::default() };
     let mut history = registers(Seed(1), &options).history;
-    let budget = Budget { memory_bytes: 20_000, ..Budget::default() };
-    assert!(matches!(engine::check(&history, &budget, true)[0].outcome, Outcome::Unknown { .. }));
-    assert_eq!(stuck(&engine::check(&history, &budget, false)[0]), None);
+    assert_eq!(engine::check(&history, &Budget::default(), false)[0].method, Method::Dive);
     // Nor does what is wrong with it, long after the crowd has left.
     let end = 2 * history.operations.len() as u32;
     let alone = (0..400).map(|at| Action::Write(at % 2)).chain([Action::Read(0)]).zip((end..).step_by(2));
     history.operations.extend(alone.map(|(action, at)| Operation { key: 0, action, invoked: at, returned: at + 1 }));
-    let answer = KeySearch::new(&history, 0, false).resume(&budget).clone();
-    assert_eq!(stuck(&answer), Some(history.operations.len() - 1));
+    let answer = &engine::check(&history, &Budget::default(), false)[0];
+    assert_eq!((stuck(answer), answer.method), (Some(history.operations.len() - 1), Method::Window));
 }
 
 #[test]
