@@ -580,14 +580,11 @@ impl<O: Object> Linearizable<O> {
         if !undecided.is_empty() {
             let open: usize = undecided.iter().map(|(at, ..)| part_completed(&parts[*at])).sum();
             let valid: usize = total - open + undecided.iter().map(|(_, valid, _)| valid).sum::<usize>();
-            let what = if undecided.iter().any(|(.., limit)| *limit == Limit::Memory) { "memory" } else { "time" };
-            let summary = format!("The search ran out of {what}: valid up to operation {valid} of {total}.");
-            let mut report = Report::unknown(name, Class::Inconclusive, summary);
+            let mut report = given_up(name, undecided.iter().map(|(.., limit)| *limit), valid, total);
             for (at, valid, _) in undecided.iter().take(10) {
                 let (key, all) = (part_name(&parts[*at].key), part_completed(&parts[*at]));
                 report.explanation.push(format!("{key}: valid up to operation {valid} of {all}."));
             }
-            report.figure(Report::GIVEN_UP, 1.0);
             return report;
         }
         if total == 0 {
@@ -698,6 +695,15 @@ impl<O: Object> Linearizable<O> {
         }
         report
     }
+}
+
+/// The report on searches that met their limits, with `valid` of all operations behind them.
+pub(super) fn given_up(name: &str, limits: impl IntoIterator<Item = Limit>, valid: usize, total: usize) -> Report {
+    let what = if limits.into_iter().any(|limit| limit == Limit::Memory) { "memory" } else { "time" };
+    let summary = format!("The search ran out of {what}: valid up to operation {valid} of {total}.");
+    let mut report = Report::unknown(name, Class::Inconclusive, summary);
+    report.figure(Report::GIVEN_UP, 1.0);
+    report
 }
 
 /// The report on so many operations that have an order.

@@ -63,8 +63,9 @@ impl Judge for Judged {
 
 /// What the numbers of a long history say of it.
 pub enum Long {
-    /// It is valid: the report that the judge of that name gives of the same history.
-    Valid(Box<Report>),
+    /// It is valid, or the budget is spent: the report that the judge of that name gives of the same history, but that
+    /// it names no keys.
+    Told(Box<Report>),
     /// The registers with these numbers are not linearizable. Why is [told](told) by their operations.
     Invalid(Vec<u32>),
 }
@@ -80,18 +81,25 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
     let Numbers::Registers(history) = &plain.history else { return None };
     let budget = Budget { time: settings.budget.time / 5 * 4, ..settings.budget };
     let answers = engine::check(history, &budget, false);
-    if answers.iter().any(|answer| matches!(answer.outcome, Outcome::Unknown { .. })) {
-        return None;
-    }
     let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
     let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
     if !invalid.is_empty() {
         return Some(Long::Invalid(invalid));
     }
     let completed = answers.iter().map(|answer| answer.completed).sum();
-    let mut report = (completed > 0).then(|| object::linearizable(name, completed))?;
+    let (mut valid, mut limits) = (completed, Vec::new());
+    for answer in &answers {
+        if let Outcome::Unknown { valid_up_to, limit } = answer.outcome {
+            valid -= answer.completed - valid_up_to;
+            limits.push(limit);
+        }
+    }
+    let mut report = match limits.is_empty() {
+        true => (completed > 0).then(|| object::linearizable(name, completed))?,
+        false => object::given_up(name, limits, valid, completed),
+    };
     figures(&mut report, plain, history, completed);
-    Some(Long::Valid(Box::new(report)))
+    Some(Long::Told(Box::new(report)))
 }
 
 /// Tells what is wrong with some registers of a long history, whose operations are given, as the judge of that name tells it of

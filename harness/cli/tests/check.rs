@@ -219,3 +219,11 @@ fn long_histories_are_judged_as_short_ones() {
         assert_eq!(by_numbers.0, Some(code), "{model} {with:?}");
     }
 }
+
+#[test]
+fn a_long_history_is_unknown_when_the_budget_is_spent() {
+    let made = duress(&["generate", "--ops", "20000", "--clients", "30", "--values", "5", "--seed", "1"], b"");
+    let judged = duress(&["check", "-", "--budget-time", "0s"], &made.stdout);
+    assert_eq!(judged.status.code(), Some(2), "{}", out(&judged));
+    assert!(out(&judged).contains("The search ran out of time: valid up to operation "), "{}", out(&judged));
+}

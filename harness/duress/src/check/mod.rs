@@ -258,7 +258,7 @@ fn judge_plain(
     let judge = |model: &&dyn Judge| {
         let start = Instant::now();
         let report = match registers::plain(model.name(), plain, settings) {
-            Some(Long::Valid(report)) => *report,
+            Some(Long::Told(report)) => *report,
             Some(Long::Invalid(keys)) => {
                 let part = again(&keys)?;
                 let report = registers::told(model.name(), &part, plain, keys.len(), settings);
