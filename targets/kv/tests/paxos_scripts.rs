@@ -391,3 +391,29 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
     assert!(answered_after(Duration::from_millis(179)));
     assert!(!answered_after(Duration::from_millis(180)));
 }
+
+/// A follower answers a snapshot at once, with what it had before, until the new state is on its disk. Once each such
+/// answer brought the snapshot again, and with duplicates there was no end of them: the sorcerer's apprentice of RFC 1123,
+/// section 4.2.3.1.
+#[test]
+fn a_snapshot_is_not_sent_again_for_every_answer() {
+    let config = Config { snapshot_every: 4, ..Config::new(3, Seed(1)) };
+    let mut leader = Alone::start(&config, Vec::new());
+    let (ballot, round) = (Ballot { round: 1, node: N1 }, Round::default());
+    leader.hear(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
+    leader.hear(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
+    for sequence in 1..=20 {
+        let request = Request { client: ClientId(1), sequence, op: write("k", "v") };
+        leader.step(Input::Request { id: RequestId(sequence), request });
+        leader.hear(N2, Message::Accepted { ballot, round, through: sequence, missing_from: None });
+    }
+    let snapshots_after = |leader: &mut Alone, missing_from| {
+        (0..100).for_each(|_| leader.hear(N3, Message::Accepted { ballot, round, through: 0, missing_from }));
+        leader.sent.iter().filter(|(_, message)| matches!(message, Message::Snapshot { .. })).count()
+    };
+    assert_eq!(snapshots_after(&mut leader, Some(0)), 1);
+    assert_eq!(snapshots_after(&mut leader, None), 1);
+    // It may have been lost.
+    leader.now += config.heartbeat;
+    assert_eq!(snapshots_after(&mut leader, None), 2);
+}

@@ -185,12 +185,15 @@ impl Paxos {
         now: Reading,
         effects: &mut Effects<Self>,
     ) {
-        let last = self.log.last();
+        let (base, last) = (self.log.base(), self.log.last());
         let patience = self.config.heartbeat / 4;
         let Some(follower) = self.heard_from(from, round, now) else { return };
         follower.acked = follower.acked.max(through.min(last));
         follower.next = follower.next.max(through.min(last) + 1);
-        let send = match missing_from {
+        let has_all_sent = follower.next == through.saturating_add(1);
+        // Sending a snapshot doesn't move `next` on, so that is a gap until the follower has it on disk.
+        let gap = missing_from.or((has_all_sent && follower.next <= base).then_some(through));
+        let send = match gap {
             Some(slot) => {
                 // Answers to several messages may report the same gap: fill it once.
                 let again = follower
@@ -202,7 +205,7 @@ impl Paxos {
                 }
                 again
             }
-            None => follower.next == through.saturating_add(1),
+            None => has_all_sent,
         };
         if send {
             self.send_next(from, now, effects);
