@@ -483,3 +483,14 @@ fn seeds_that_are_kept_are_tried_first() {
     assert_eq!(hunt("2\n442\n", &[]), (Some(1), Some(442)));
     assert_eq!(hunt("2\n442\n", &["--keep-going"]), (Some(1), Some(442)));
 }
+
+#[test]
+fn a_run_that_says_nothing_can_be_looked_at() {
+    let out = tempfile::tempdir().unwrap();
+    let (_, results) = hunt(&["examples/bugs/quorum-locks-restarts.yaml", "--seed", "1", "--seeds", "400"], out.path());
+    let file = results["first_unknown_repro"].as_str().unwrap_or_else(|| panic!("{results:#}"));
+    let output = duress(&["replay", file], out.path());
+    let said = text(&output);
+    assert_eq!(output.status.code(), Some(2), "{said}");
+    assert!(said.contains("UNKNOWN: No lock was ever granted") && said.contains("repeated exactly"), "{said}");
+}

@@ -20,7 +20,7 @@ use crate::args::{ReportArgs, ScenarioArgs};
 use crate::exit::Failure;
 use crate::rundir::RunDir;
 use crate::simulated::{simulator, write};
-use crate::{assemble, options, out, reports};
+use crate::{assemble, options, out, program, reports};
 
 mod coverage;
 pub(crate) mod live;
@@ -136,6 +136,8 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let findings: Vec<_> = kept.iter().map(Kept::results).collect();
     let mut results = results(&hunted, verdict, &findings, &situations);
     results["assumption"] = respected.clone().into();
+    let undecided = hunted.first_unknown.map(|seed| keep_undecided(&scenario, &how, seed, &directory)).transpose()?;
+    results["first_unknown_repro"] = json!(undecided);
     write(&directory.path().join("hunt.json"), format!("{results:#}\n").as_bytes())?;
     let stored = coverage::stored(&situations);
     write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
@@ -152,6 +154,9 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
         say(facts(&hunted));
         respected.into_iter().for_each(say);
         say(words(&hunted, verdict));
+        if let Some(file) = undecided {
+            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), file.display()));
+        }
         if !args.reports.no_report {
             say(format!("\nthe whole story: {}", directory.report().display()));
         }
@@ -306,6 +311,26 @@ pub(crate) fn keep(
     };
     let options = target.unlike(asked).into_iter().map(option).collect();
     Ok(Kept { property: property.clone(), count: found.count, seed: found.seed, shrunk, options, path })
+}
+
+/// Keeps a run that says nothing in a file, as it is, so that one can see why. It is no finding, and not named as one.
+fn keep_undecided(
+    scenario: &Scenario,
+    how: &Options,
+    seed: u64,
+    directory: &RunDir,
+) -> Result<std::path::PathBuf, Failure> {
+    let case = duress_hunt::case(scenario, how, seed);
+    let repro = Repro {
+        version: crate::version(),
+        property: Property::named("undecided"),
+        summary: format!("The run with seed {seed} says nothing."),
+        trace_hash: simulator().simulate(&case).trace_hash,
+        case,
+    };
+    let path = directory.path().join("undecided.yaml");
+    write(&path, repro.to_yaml().as_bytes())?;
+    Ok(path)
 }
 
 impl Kept {
