@@ -320,7 +320,7 @@ fn postponed(
     entries: &Entries<MultiRegister>,
 ) -> Vec<Entry<Vec<Step>, Seen>> {
     // Of each register: the ends of its writes, ascending, and the latest invocation among them so far.
-    let mut changes: HashMap<u32, Vec<(u64, u64)>> = HashMap::new();
+    let mut changes: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
     for entry in entries {
         for (step, (end, _)) in entry.op.iter().zip(entry.returned.iter().cycle()) {
             if let Step::Write(register, _) = step {
