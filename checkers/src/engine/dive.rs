@@ -19,7 +19,7 @@ type Slots = Mask<1>;
 const NO_KINDS: Kinds<1> = Kinds { reads: Slots::EMPTY, writes: Slots::EMPTY, cas: Slots::EMPTY };
 
 /// It goes back over so many events for each operation that may be in progress.
-const EVENTS_PER_SLOT: usize = 512;
+const EVENTS_PER_SLOT: usize = 128;
 /// An operation returns soon if it does within so many events for each that may be in progress.
 const SOON_PER_SLOT: u32 = 2;
 /// It gives up after so many steps that led no further: about a second.
