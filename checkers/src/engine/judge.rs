@@ -107,7 +107,7 @@ impl Judge {
 /// The operation that returns at an event, if some events before it show that no order gets past there.
 fn refuted_nearby(problem: &Problem, event: usize, search: &mut Search, meter: &Meter) -> Option<usize> {
     // A window may be harder than the whole: its prelude is as wide as the values are many that may be held.
-    let meter = &mut Meter::new(meter.deadline, meter.memory_bytes.min(WINDOW_BYTES));
+    let meter = &mut Meter::new(meter.deadline.halfway(), meter.memory_bytes.min(WINDOW_BYTES));
     let blamed = problem.events[event] / 2;
     let mut part = Problem::default();
     let lengths = std::iter::successors(Some(WINDOW * problem.widest.max(1)), |length| length.checked_mul(WINDOW));
