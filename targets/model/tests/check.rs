@@ -82,7 +82,7 @@ fn paxos_is_clean() {
 #[test]
 fn paxos_with_snapshots_and_leases_is_clean() {
     let snapshots = paxos::Config { snapshot_every: 1, ..paxos::Config::new(2, SEED) };
-    clean(Config::Paxos(snapshots), bounds(2, 1, 1), 4593);
+    clean(Config::Paxos(snapshots), bounds(2, 1, 1), 4536);
     clean(paxos_reading(2, paxos::Reads::Lease), bounds(2, 2, 0), 3209);
 }
 
