@@ -309,12 +309,16 @@ fn a_vanished_host_leaves_the_others_alone() {
     assert!(fabric.is_running());
 }
 
-/// The forwarding threads of this process, by their place in /proc.
+/// The forwarding threads of this process, by their place in /proc. A thread that was joined stays listed for
+/// a moment, while the kernel takes it apart; it is marked so before the join returns, and doesn't count.
 fn forwarding_threads() -> Vec<std::path::PathBuf> {
+    const PF_EXITING: u32 = 4;
+    // The flags are the seventh field after the name: proc_pid_stat(5).
+    let flags = |stat: String| stat.split_once(" (fabric) ")?.1.split(' ').nth(6)?.parse::<u32>().ok();
     fs::read_dir("/proc/self/task")
         .expect("procfs is mounted")
         .filter_map(|task| Some(task.ok()?.path()))
-        .filter(|task| fs::read_to_string(task.join("comm")).is_ok_and(|name| name.trim() == "fabric"))
+        .filter(|task| fs::read_to_string(task.join("stat")).ok().and_then(flags).is_some_and(|f| f & PF_EXITING == 0))
         .collect()
 }
 
