@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::orders::DeadEnd;
+use crate::wgl::Limit;
 
 /// Whether the target kept its promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -183,6 +184,32 @@ impl Report {
 
     /// The figure of a report whose judge had to give up a search.
     pub const GIVEN_UP: &str = "given_up";
+
+    /// The figure of a report whose judge gave up for want of time alone.
+    pub const OUT_OF_TIME: &str = "out_of_time";
+
+    /// A report on searches that met these limits, and how far they came.
+    pub(crate) fn ran_out(checker: &str, limits: impl IntoIterator<Item = Limit>, how_far: &str) -> Report {
+        let memory = limits.into_iter().any(|limit| limit == Limit::Memory);
+        let (limit, what) = if memory { (Limit::Memory, "memory") } else { (Limit::Time, "time") };
+        let mut report =
+            Report::unknown(checker, Class::Inconclusive, format!("The search ran out of {what}: {how_far}."));
+        report.give_up(limit);
+        report
+    }
+
+    /// Notes that the judge met this limit.
+    pub fn give_up(&mut self, limit: Limit) {
+        self.figure(Report::GIVEN_UP, 1.0);
+        if limit == Limit::Time {
+            self.figure(Report::OUT_OF_TIME, 1.0);
+        }
+    }
+
+    /// Whether the judge might have found something with more time alone.
+    pub fn is_out_of_time(&self) -> bool {
+        self.figures.contains_key(Report::OUT_OF_TIME)
+    }
 
     /// Whether the judge might have found something, with more time or memory.
     pub fn gave_up(&self) -> bool {

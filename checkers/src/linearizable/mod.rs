@@ -224,19 +224,11 @@ fn unknown(keys: &[KeyHistory<'_>], undecided: &[(&KeyHistory<'_>, usize, Limit)
     let total = sum(&mut keys.iter().map(|key| key.completed()));
     let open = sum(&mut undecided.iter().map(|(key, ..)| key.completed()));
     let valid = total - open + sum(&mut undecided.iter().map(|(_, valid, _)| *valid));
-    let what = if undecided.iter().any(|(.., limit)| *limit == Limit::Memory) { "memory" } else { "time" };
-    let mut report = Report::unknown(
-        "linearizable",
-        Class::Inconclusive,
-        format!(
-            "The search ran out of {what}: valid up to operation {valid} of {total}; {} of {} undecided.",
-            undecided.len(),
-            words::count(keys.len(), "register"),
-        ),
-    );
+    let registers = words::count(keys.len(), "register");
+    let how_far = format!("valid up to operation {valid} of {total}; {} of {registers} undecided", undecided.len());
+    let mut report = Report::ran_out("linearizable", undecided.iter().map(|(.., limit)| *limit), &how_far);
     for (key, valid, _) in undecided.iter().take(10) {
         report.explanation.push(format!("{}: valid up to operation {valid} of {}.", key.key, key.completed()));
     }
-    report.figure(Report::GIVEN_UP, 1.0);
     report
 }

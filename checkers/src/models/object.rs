@@ -699,11 +699,7 @@ impl<O: Object> Linearizable<O> {
 
 /// The report on searches that met their limits, with `valid` of all operations behind them.
 pub(super) fn given_up(name: &str, limits: impl IntoIterator<Item = Limit>, valid: usize, total: usize) -> Report {
-    let what = if limits.into_iter().any(|limit| limit == Limit::Memory) { "memory" } else { "time" };
-    let summary = format!("The search ran out of {what}: valid up to operation {valid} of {total}.");
-    let mut report = Report::unknown(name, Class::Inconclusive, summary);
-    report.figure(Report::GIVEN_UP, 1.0);
-    report
+    Report::ran_out(name, limits, &format!("valid up to operation {valid} of {total}"))
 }
 
 /// The report on so many operations that have an order.

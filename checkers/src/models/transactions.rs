@@ -209,7 +209,7 @@ impl Transactions {
                 let summary = format!("It is not known whether {committed} {are} {}: {why}.", names(open));
                 let mut report = Report::unknown(name, Class::Inconclusive, summary);
                 if found.doubt == Some(Doubt::OutOfTime) {
-                    report.figure(Report::GIVEN_UP, 1.0);
+                    report.give_up(crate::wgl::Limit::Time);
                 }
                 report
             }

@@ -99,7 +99,7 @@ pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judg
             let check = || check_all(&history, checkers, &(*budget).into()).reports;
             let mut reports = check();
             // Budgets go by the clock, which runs on while a hunt is stopped or kept waiting.
-            if reports.iter().any(Report::gave_up) {
+            if reports.iter().any(Report::is_out_of_time) {
                 reports = check();
             }
             for report in reports {

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use duress_checkers::wgl::Limit;
 use duress_checkers::{Budget, Class, Judge, Report, Run, Settings};
 use duress_history::{Function, Op, Outcome, Process, Value};
 use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
@@ -249,8 +250,8 @@ fn a_harness_that_fails_is_no_finding() {
     assert!(hunted.runs < 1_000, "and the hunt ended");
 }
 
-/// Runs out of time so often, as any search does whose process is stopped for a while.
-struct KeptWaiting(AtomicU32);
+/// Meets a limit so often, as any search meets that of time whose process is stopped for a while.
+struct KeptWaiting(Limit, AtomicU32);
 
 impl Judge for KeptWaiting {
     fn name(&self) -> &'static str {
@@ -262,11 +263,11 @@ impl Judge for KeptWaiting {
     }
 
     fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
-        if self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err() {
+        if self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err() {
             return Report::valid(self.name(), "In time.");
         }
-        let mut report = Report::unknown(self.name(), Class::Inconclusive, "Out of time.");
-        report.figure(Report::GIVEN_UP, 1.0);
+        let mut report = Report::unknown(self.name(), Class::Inconclusive, "Given up.");
+        report.give_up(self.0);
         report
     }
 }
@@ -275,7 +276,8 @@ impl Judge for KeptWaiting {
 fn a_search_that_ran_out_of_time_is_tried_once_more() {
     let mut toys = Toys { world: World::new(), fleet: Typed::new(Flaw::None, Clients), flaw: Flaw::None };
     let run = toys.simulate(&Case::of(&scenario()));
-    let unknown =
-        |times: u32| duress_hunt::judge(&run, &[Box::new(KeptWaiting(times.into()))], &Budget::default()).unknown;
-    assert_eq!([1, 2].map(unknown), [None, Some("Out of time.".to_owned())]);
+    let is_unknown = |(limit, times): (Limit, u32)| {
+        duress_hunt::judge(&run, &[Box::new(KeptWaiting(limit, times.into()))], &Budget::default()).unknown.is_some()
+    };
+    assert_eq!([(Limit::Time, 1), (Limit::Time, 2), (Limit::Memory, 1)].map(is_unknown), [false, true, true]);
 }
