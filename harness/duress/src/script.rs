@@ -16,7 +16,7 @@
 //! `ok VALUE`, `fail`, `info`, the last two with a reason perhaps, and each with `by NODE`
 //! perhaps; any of several. `until` repeats the operation until it ends as expected: that is how
 //! a script waits. `finally` names the checkers that must find the run invalid; the others must
-//! not.
+//! not. There are no faults but those that the scenario names.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +26,7 @@ use duress_checkers::mutex::LockOp;
 use duress_checkers::register::RegisterOp;
 use duress_history::{Completion, Function, Op, Outcome, Value};
 use duress_plug::duration;
-use duress_scenario::Scenario;
+use duress_scenario::{Faults, Scenario};
 use duress_workloads::{Generator, Next, Slot};
 use smol_str::{SmolStr, ToSmolStr};
 
@@ -157,6 +157,10 @@ impl Script {
         let mut scenario =
             Scenario::parse_bytes(head.as_bytes(), file, &[], &plugs::all()).map_err(|e| ScriptError(e.to_string()))?;
         scenario.seed.get_or_insert(1);
+        // What is expected can't allow for the faults that a run draws when it is told of none.
+        if serde_yaml::from_str::<serde_yaml::Value>(&head).is_ok_and(|head| head.get("faults").is_none()) {
+            scenario.faults = Faults::None;
+        }
         let mut script = Script { scenario, lines: Vec::new(), broken: Vec::new() };
         for (number, line) in body.lines().enumerate() {
             let line = line.split('#').next().unwrap_or_default().trim();

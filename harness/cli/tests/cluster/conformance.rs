@@ -76,6 +76,18 @@ fn what_is_not_as_expected_is_told() {
     assert!(said.contains("invalid is nothing, not linearizable") && !said.contains("read x"), "{said}");
 }
 
+/// However long it takes, as it may on a busy machine.
+#[test]
+fn a_script_that_names_no_faults_meets_none() {
+    let out = tempfile::tempdir().unwrap();
+    let file = out.path().join("calm.script");
+    std::fs::write(&file, "target: {kind: paxos, nodes: 3}\n---\n20s  c1.n1  write x 1  -> ok\n").unwrap();
+    let args = ["conform", "--world", "sim", "--out", out.path().to_str().unwrap(), file.to_str().unwrap()];
+    assert_eq!(finish(duress(&args), Duration::from_secs(60)).status.code(), Some(0));
+    let history = std::fs::read_to_string(out.path().join("calm-sim/latest/history.jsonl")).unwrap();
+    assert!(history.contains(r#""key":"x""#) && !history.contains(r#""type":"fault""#));
+}
+
 #[test]
 fn malformed_scripts_are_usage_errors_with_their_place() {
     let out = tempfile::tempdir().unwrap();
