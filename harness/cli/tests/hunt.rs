@@ -494,3 +494,18 @@ fn a_run_that_says_nothing_can_be_looked_at() {
     assert_eq!(output.status.code(), Some(2), "{said}");
     assert!(said.contains("UNKNOWN: No lock was ever granted") && said.contains("repeated exactly"), "{said}");
 }
+
+#[test]
+fn clocks_that_are_asked_to_jump_break_leases_and_nothing_else() {
+    let out = tempfile::tempdir().unwrap();
+    let hunt = |reads: &str| {
+        let jumps = ["--also", "clock-jump", "--seed", "1", "--seeds", "2000", "--shrink", "0s"];
+        hunt(&[&["--target", "paxos", "--set", reads], &jumps[..]].concat(), out.path())
+    };
+    let (code, results) = hunt("target.reads=lease");
+    assert_eq!(code, Some(1), "{results:#}");
+    assert!(results["assumption"].as_str().unwrap().contains("went beyond"), "{results:#}");
+    let replay = duress(&["replay", results["findings"][0]["repro"].as_str().unwrap()], out.path());
+    assert_eq!(replay.status.code(), Some(1), "{}", text(&replay));
+    assert_eq!(hunt("target.reads=log").0, Some(0));
+}

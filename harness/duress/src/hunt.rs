@@ -11,9 +11,9 @@ use std::time::Duration;
 use clap::Args;
 use duress_checkers::{Class, Verdict};
 use duress_fault::Kind;
-use duress_hunt::{Extras, Found, Hunted, Options, Progress, Property, Repro, Shrunk, Size, statistics, story};
+use duress_hunt::{Case, Extras, Found, Hunted, Options, Progress, Property, Repro, Shrunk, Size, statistics, story};
 use duress_scenario::Scenario;
-use duress_sim::{Chance, Situation};
+use duress_sim::{Chance, SimRun, Situation};
 use serde_json::json;
 
 use crate::args::{ReportArgs, ScenarioArgs};
@@ -295,15 +295,8 @@ pub(crate) fn keep(
             found.seed
         ))
     })?;
-    let repro = Repro {
-        version: crate::version(),
-        property: property.clone(),
-        summary: shrunk.violation.summary.clone(),
-        trace_hash: shrunk.run.trace_hash,
-        case: shrunk.case.clone(),
-    };
     let path = directory.path().join(format!("{property}.repro.yaml"));
-    write(&path, repro.to_yaml().as_bytes())?;
+    write_repro(&path, property.clone(), shrunk.violation.summary.clone(), shrunk.case.clone(), &shrunk.run)?;
     let (target, asked) = (&shrunk.case.scenario.target, &scenario.target);
     let option = |name| {
         let [drawn, asked] = [target, asked].map(|target| duress_plug::docs::typed(target.options().get(name)));
@@ -321,16 +314,14 @@ fn keep_undecided(
     directory: &RunDir,
 ) -> Result<std::path::PathBuf, Failure> {
     let case = duress_hunt::case(scenario, how, seed);
-    let repro = Repro {
-        version: crate::version(),
-        property: Property::named("undecided"),
-        summary: format!("The run with seed {seed} says nothing."),
-        trace_hash: simulator().simulate(&case).trace_hash,
-        case,
-    };
-    let path = directory.path().join("undecided.yaml");
-    write(&path, repro.to_yaml().as_bytes())?;
+    let (run, path) = (simulator().simulate(&case), directory.path().join("undecided.yaml"));
+    write_repro(&path, Property::named("undecided"), format!("The run with seed {seed} says nothing."), case, &run)?;
     Ok(path)
+}
+
+fn write_repro(path: &Path, property: Property, summary: String, case: Case, run: &SimRun) -> Result<(), Failure> {
+    let repro = Repro { version: crate::version(), property, summary, trace_hash: run.trace_hash, case };
+    write(path, repro.to_yaml().as_bytes())
 }
 
 impl Kept {
@@ -495,15 +486,14 @@ fn words(hunted: &Hunted, verdict: Verdict) -> String {
 fn assumption(scenario: &Scenario, extras: &Extras) -> Option<String> {
     let facts = scenario.target.facts();
     let drift = facts.clock_drift_ppm?;
-    let clocks = |kind: &Kind| kind.name().starts_with("clock-");
-    let asked: Vec<&str> = extras.kinds.iter().filter(|kind| clocks(kind)).map(|kind| kind.name()).collect();
-    Some(match (asked.is_empty(), extras.asked) {
-        (false, true) => format!(
+    let asked: Vec<&str> = extras.wrong_clocks().into_iter().map(Kind::name).collect();
+    Some(match asked.is_empty() {
+        false => format!(
             "{} went beyond what the target assumes ({}, {drift} ppm): what is found then may be the price of that",
             asked.join(" and "),
             facts.assumes
         ),
-        _ => format!(
+        true => format!(
             "clocks kept to what the target assumes ({}, {drift} ppm), as far as the hunt chose them; --also clock-jump,clock-rate goes beyond",
             facts.assumes
         ),

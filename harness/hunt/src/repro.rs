@@ -235,7 +235,7 @@ impl Repro {
         // Strings, numbers, lists and maps: nothing that YAML can't say.
         let body = serde_yaml::to_string(&file).expect("a repro can be written as YAML");
         format!(
-            "# A finding of Duress {}. This repeats it exactly, and with --trace step by step:\n\
+            "# A simulated run of Duress {}. This repeats it exactly, and with --trace step by step:\n\
              #   duress replay THIS-FILE\n{CHECKSUM}{:016x}\n{body}",
             self.version,
             checksum(&body)

@@ -34,6 +34,17 @@ pub struct Extras {
     pub asked: bool,
 }
 
+impl Extras {
+    /// The kinds among them that make clocks go more wrong than the target says that it can stand.
+    pub fn wrong_clocks(&self) -> Vec<Kind> {
+        self.kinds.iter().copied().filter(|kind| self.asked && is_of_clocks(*kind)).collect()
+    }
+}
+
+fn is_of_clocks(kind: Kind) -> bool {
+    matches!(kind, Kind::ClockJump | Kind::ClockRate | Kind::ClockStrobe | Kind::ClockFreeze | Kind::Suspend)
+}
+
 /// The kinds of faults that a hunt of this scenario uses beside the scenario's own unless told
 /// otherwise: no more than those imply. Clocks are left alone, because some settings promise nothing
 /// without them; but leases say how well they need them to run, and get that, unless the scenario's own
@@ -47,13 +58,10 @@ pub fn implied(scenario: &Scenario) -> Extras {
 }
 
 fn skews_clocks(faults: &Faults) -> bool {
-    let clock = |kind: Kind| {
-        matches!(kind, Kind::ClockJump | Kind::ClockRate | Kind::ClockStrobe | Kind::ClockFreeze | Kind::Suspend)
-    };
     match faults {
         Faults::None => false,
-        Faults::Planned(plan) => plan.kinds.iter().copied().any(clock),
-        Faults::Scripted(faults) => faults.iter().any(|timed| clock(timed.fault.kind())),
+        Faults::Planned(plan) => plan.kinds.iter().copied().any(is_of_clocks),
+        Faults::Scripted(faults) => faults.iter().any(|timed| is_of_clocks(timed.fault.kind())),
     }
 }
 
@@ -83,12 +91,15 @@ mod about {
     pub(super) const HEAL: u64 = 12;
     pub(super) const WHO: u64 = 13;
     pub(super) const TARGET: u64 = 14;
+    pub(super) const AMBUSH: u64 = 15;
 }
 
 /// No hunted run is longer than this many events, 50 times what an ordinary one takes.
 const MAX_EVENTS: u64 = 2_000_000;
 /// Extra faults are numbered from here, so that they never share decisions with the others.
 const EXTRA_NUMBERS: u64 = 1_000;
+/// The number of the [`ambush`].
+const AMBUSH_NUMBER: u64 = 2_000;
 
 /// A script no longer than this is often kept at the pace it has: who writes in milliseconds may mean them.
 const SHORT: Duration = ms(4_000);
@@ -208,7 +219,9 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
         let quorum = draw.decide(about::HEAL, 0).chance(0.5);
         case.scenario.limits.heal = Some(if quorum { Heal::Quorum } else { Heal::All });
     }
-    case.schedule.extend(extra(extras, &case.scenario, &draw));
+    let mut more = extra(extras, &case.scenario, &draw);
+    more.extend(ambush(extras, &case, &draw));
+    case.schedule.extend(more);
     case.schedule.sort_by_key(|timed| (timed.at, timed.number));
     network(&mut case, &draw);
     if extras.kinds.contains(&Kind::PowerLoss) && draw.decide(about::DISK, 0).chance(0.5) {
@@ -405,6 +418,31 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         !rate || rates == 1
     });
     faults
+}
+
+/// A lease is only put to the test while its holder is cut off, and a clock that goes wrong at any odd time seldom
+/// does so then. If wrong clocks were asked for, in half of the runs one comes right after the longest partition has begun:
+/// the leader's falls behind, or the others' leap ahead.
+fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
+    let (target, decide) = (&case.scenario.target, |what| draw.decide(about::AMBUSH, what));
+    if lease_drift(target).is_none() || !target.leads() || decide(0).chance(0.5) {
+        return None;
+    }
+    let by = Nanos::try_from(draw.scale(about::AMBUSH, 1, notice(target), notice(target) * 8).as_nanos()).ok()?;
+    let clock = |clocks, change| HostHarm::Clock { clocks, change };
+    let (who, harm) = match decide(2).pick(&extras.wrong_clocks())? {
+        Kind::ClockJump => (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(by))),
+        Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-500_000))),
+        Kind::ClockFreeze => (Selector::Primary, clock(Clocks::All, ClockChange::Freeze)),
+        Kind::Suspend => (Selector::Primary, HostHarm::Suspend),
+        _ => return None,
+    };
+    let is_cut = |timed: &&Timed| timed.when.is_none() && timed.fault.kind() == Kind::Partition;
+    let cut = case.schedule.iter().filter(is_cut).max_by_key(|cut| cut.lasts)?;
+    let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(notice(target)) / 8));
+    // Who is suspended has to wake up while still cut off.
+    let lasts = if harm == HostHarm::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
+    Some(Timed { number: AMBUSH_NUMBER, at, lasts, fault: Fault::Hosts { who, harm }, when: None })
 }
 
 /// A clock's rate, wrong by as much as may be half the time.
