@@ -14,6 +14,7 @@
 //! get on repeats himself, and is told what he has missed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_machine::{
@@ -81,7 +82,8 @@ struct Round {
 /// What a node knows of a thing that is not decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Open {
-    rounds: Vec<Round>,
+    /// Shared, because an adversary tries each message on a copy of the node, and there may be no end of them.
+    rounds: Vec<Arc<Round>>,
     /// When it last said something.
     spoke: Duration,
 }
@@ -195,11 +197,12 @@ impl BenOr {
         let rounds = &mut self.open.entry(thing.clone()).or_default().rounds;
         let round = *round as usize;
         if rounds.len() <= round {
-            rounds.resize(round + 1, Round::default());
+            rounds.resize_with(round + 1, Arc::default);
         }
+        let round = Arc::make_mut(&mut rounds[round]);
         match say {
-            Say::Report(value) => drop(rounds[round].reports.entry(who).or_insert(*value)),
-            Say::Propose(value) => drop(rounds[round].proposals.entry(who).or_insert(*value)),
+            Say::Report(value) => drop(round.reports.entry(who).or_insert(*value)),
+            Say::Propose(value) => drop(round.proposals.entry(who).or_insert(*value)),
             Say::Decided(_) => {}
         }
     }
@@ -216,7 +219,7 @@ impl BenOr {
     fn last(&self, thing: &Thing) -> Option<Message> {
         let open = self.open.get(thing)?;
         let round = open.rounds.iter().rposition(|round| round.reports.contains_key(&self.me))?;
-        let Round { reports, proposals } = &open.rounds[round];
+        let Round { reports, proposals } = &*open.rounds[round];
         let say = match proposals.get(&self.me) {
             Some(proposal) => Say::Propose(*proposal),
             None => Say::Report(reports[&self.me]),
@@ -228,7 +231,7 @@ impl BenOr {
     fn go_on(&mut self, thing: &Thing, at: Duration, effects: &mut Effects<Self>) {
         let (all, faulty) = (usize::from(self.config.nodes), self.faulty());
         while let Some(Message { round, say, .. }) = self.last(thing) {
-            let Round { reports, proposals } = &self.open[thing].rounds[round as usize];
+            let Round { reports, proposals } = &*self.open[thing].rounds[round as usize];
             let say = match say {
                 Say::Report(_) if reports.len() >= all - faulty => {
                     let most = |value| reports.values().filter(|report| **report == value).count() * 2 > all;
@@ -300,7 +303,8 @@ impl BenOr {
         // Who is behind needs to know what was said then.
         if let Some(own) = self.last(&thing).filter(|_| message.asks)
             && own.round > message.round
-            && let Some(Round { reports, proposals }) = self.open[&thing].rounds.get(message.round as usize)
+            && let Some(Round { reports, proposals }) =
+                self.open[&thing].rounds.get(message.round as usize).map(Arc::as_ref)
         {
             let said = [
                 reports.get(&self.me).map(|report| Say::Report(*report)),
