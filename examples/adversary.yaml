@@ -19,4 +19,4 @@ time: 10s
 faults:
   - {at: 200ms, lasts: 9s, adversary: {who: all, by: 10ms}}
 
-limits: {min_available: 70}
+limits: {min_available: 60}

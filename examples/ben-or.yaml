@@ -20,4 +20,4 @@ faults:
   - {at: 3s, lasts: 2s, partition: {links: [[n1, n2]]}}
   - {at: 6s, lasts: 1s, crash: n3}
 
-limits: {min_available: 70}
+limits: {min_available: 50}

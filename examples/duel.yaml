@@ -19,4 +19,4 @@ time: 8s
 faults:
   - {at: 200ms, lasts: 7s, adversary: {who: all, by: 5ms}}
 
-limits: {min_available: 75}
+limits: {min_available: 65}

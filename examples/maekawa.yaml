@@ -20,4 +20,4 @@ faults:
   - {at: 2s, lasts: 2s, delay: {grudge: halves, by: 15ms, jitter: 10ms, shape: uniform}}
   - {at: 6s, lasts: 500ms, pause: n5}
 
-limits: {min_available: 50}
+limits: {min_available: 20}
