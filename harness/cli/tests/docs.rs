@@ -15,7 +15,7 @@ const BUILD: [&str; 6] =
     ["cargo install", "cargo test", "cargo build", "cargo xtask", ".ci/run", "duress suite suite.yaml --bisect"];
 
 /// What stands for something of the reader's, or takes longer than a test should; and what is carried out instead.
-const INSTEAD: [(&str, &str); 16] = [
+const INSTEAD: [(&str, &str); 17] = [
     ("duress compare", "duress compare --runs 8"),
     (" --time 10s", ""),
     (" --time 20s", ""),
@@ -23,6 +23,7 @@ const INSTEAD: [(&str, &str); 16] = [
     ("FILE.repro.yaml", "duress-runs/quorum-r1w1-hunt/latest/linearizable.repro.yaml"),
     ("duress clock 4711", "duress clock $$"),
     ("run/history.jsonl", "duress-runs/atc-split-brain/latest/history.jsonl"),
+    ("--at 127.0.0.1", "--at $HERE"),
     ("--times 20", "--times 2"),
     ("--times 10", "--times 2"),
     ("--time-limit 10", "--time-limit 3"),
@@ -60,7 +61,8 @@ fn prepared(page: &str) -> &'static str {
         "docs/ci.md" => "cp examples/ci/suite.yaml . && sed -i 's,\\.\\./,examples/,' suite.yaml",
         "docs/clients.md" => {
             "cp examples/own-program/client.py .
-             timeout 60 python3 examples/own-program/server.py 127.0.0.1 127.0.0.1 > /dev/null 2>&1 &"
+             timeout 60 python3 examples/own-program/server.py $HERE $HERE > /dev/null 2>&1 &
+             curl --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused $HERE:8000"
         }
         "docs/maelstrom.md" => {
             "printf '#!/bin/sh\nexec python3 %s/examples/maelstrom/broadcast.py\n' \"$PWD\" > node && chmod +x node"
@@ -131,9 +133,11 @@ fn what_is_shown_works() {
     std::fs::create_dir(&bin).unwrap();
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_duress"), bin.join("duress")).unwrap();
     let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
+    // A loopback address of this test's own: somebody else may listen at the usual one.
+    let here = std::net::Ipv4Addr::from(0x7f80_0000 | std::process::id()).to_string();
     let sh = |folder: &Path, command: &str| {
         let mut sh = Command::new("timeout");
-        sh.args(["120", "sh", "-c", command]).current_dir(folder).env("PATH", &path);
+        sh.args(["120", "sh", "-c", command]).current_dir(folder).env("PATH", &path).env("HERE", &here);
         // Clusters that are kept belong to this page alone.
         sh.env("XDG_RUNTIME_DIR", folder).stdin(Stdio::null());
         sh.output().unwrap()

@@ -177,7 +177,7 @@ mod tests {
     use duress_history::Function;
 
     use super::super::Answer;
-    use super::super::servers::{Server, block_on, needs};
+    use super::super::servers::{Server, block_on, free_address, needs};
     use super::super::sessions::{Language, Sessions};
     use super::*;
 
@@ -196,6 +196,8 @@ mod tests {
             let mut command = Command::new(PROGRAM);
             command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-setcookie me").env("RABBITMQ_LOGS", "-");
             command.env("ERL_EPMD_PORT", names.address.port().to_string());
+            // Or it takes 25672, as any other on this machine does.
+            command.env("RABBITMQ_DIST_PORT", free_address().port().to_string());
             command.env("RABBITMQ_NODENAME", format!("test{port}@localhost")).env("RABBITMQ_CONFIG_FILE", &config);
             for directory in ["HOME", "RABBITMQ_MNESIA_BASE", "RABBITMQ_LOG_BASE"] {
                 command.env(directory, folder);

@@ -261,7 +261,7 @@ mod tests {
             .unwrap();
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stdout));
         Server::start(|port| {
-            let group = std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).unwrap();
+            let group = super::super::servers::free_address();
             let mut command = Command::new("mariadbd");
             command.args([
                 "--no-defaults",

@@ -21,16 +21,27 @@ pub(crate) struct Server {
 impl Server {
     /// Starts what `command` makes of a free port, and waits until it takes connections.
     pub(crate) fn start(command: impl FnOnce(u16) -> Command) -> Server {
-        let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).unwrap();
+        let address = free_address();
         let mut command = command(address.port());
-        let child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let output = || log.as_file().try_clone().unwrap();
+        let child = command.process_group(0).stdout(output()).stderr(output()).spawn().expect("it starts");
+        let mut server = Server { child, address };
         let until = Instant::now() + Duration::from_secs(120);
         while TcpStream::connect(address).is_err() {
-            assert!(Instant::now() < until, "{command:?} does not listen at {address}");
+            if Instant::now() > until || server.child.try_wait().unwrap().is_some_and(|status| !status.success()) {
+                let said = std::fs::read(log.path()).unwrap();
+                panic!("{command:?} does not listen at {address}:\n{}", String::from_utf8_lossy(&said));
+            }
             std::thread::sleep(Duration::from_millis(20));
         }
-        Server { child, address }
+        server
     }
+}
+
+/// An address on this machine at which nobody listens.
+pub(crate) fn free_address() -> SocketAddr {
+    TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).unwrap()
 }
 
 impl Drop for Server {
