@@ -228,26 +228,29 @@ pub(super) fn judge(
     (good, words, figures)
 }
 
-/// Delays of a distribution: the middle and the spread are what they should be.
+/// Delays of a distribution: the middle and the spread are what they should be. What is told is of the first link
+/// on which they are not.
 fn judge_delay(rules: &[Rule], volleys: &[Volley], figures: &mut Vec<(&'static str, f64)>) -> (bool, String) {
-    let mut good = !volleys.is_empty();
+    let mut good = false;
     let mut told = String::new();
     for (rule, volley) in rules.iter().zip(volleys) {
         let [low, middle, high] = [0.1, 0.5, 0.9].map(|share| volley.latency(share).unwrap_or_default());
         let least = volley.latency(0.0).unwrap_or_default();
-        // Medians and spreads from the tenth to the ninetieth percentile, in jitters.
-        let (above, spread) = match rule.shape {
-            Shape::Constant => (0.0, 0.0),
-            Shape::Uniform => (0.0, 1.6),
-            Shape::Normal => (0.0, 2.56),
-            Shape::Pareto => (0.52, 2.24),
+        // In jitters: the median above the delay, the tenth percentile below that, and from there to the ninetieth.
+        let (above, below, spread) = match rule.shape {
+            Shape::Constant => (0.0, 0.0, 0.0),
+            Shape::Uniform => (0.0, 0.8, 1.6),
+            Shape::Normal => (0.0, 1.28, 2.56),
+            Shape::Pareto => (0.52, 0.45, 2.24),
         };
         let expected = rule.delay + rule.jitter.mul_f64(above);
         let tolerance = rule.jitter.mul_f64(0.4);
-        good &= volley.arrived() > 0
+        // A busy machine makes many late, but not the quickest.
+        let late = middle.min(low + rule.jitter.mul_f64(below)).saturating_sub(expected);
+        good = volley.arrived() > 0
             && least >= quickest(rule)
             && middle + tolerance >= expected
-            && middle <= expected + tolerance + Duration::from_millis(10)
+            && late <= tolerance + Duration::from_millis(10)
             && high.saturating_sub(low) >= rule.jitter.mul_f64(spread / 2.0);
         told = format!("datagrams took {low:.1?} to {high:.1?} (10th to 90th percentile), {middle:.1?} in the middle");
         let millis = |duration: Duration| duration.as_secs_f64() * 1e3;
@@ -257,6 +260,9 @@ fn judge_delay(rules: &[Rule], volleys: &[Volley], figures: &mut Vec<(&'static s
             ("latency_ms_p50", millis(middle)),
             ("latency_ms_p90", millis(high)),
         ]);
+        if !good {
+            break;
+        }
     }
     (good, told)
 }

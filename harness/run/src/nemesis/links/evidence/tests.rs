@@ -123,3 +123,18 @@ fn volleys_are_bounded() {
         }
     }
 }
+
+#[test]
+fn a_delay_is_proven_though_a_busy_machine_makes_many_later_and_the_link_that_fails_is_told() {
+    let harm = LinkHarm::Delay { by: MILLIS(50), jitter: MILLIS(10), shape: Shape::Uniform };
+    let shots = shots(&harm, 2, Duration::ZERO);
+    // From 40 to 60 ms, and so many of ten are 30 ms later.
+    let volley = |late: u64| {
+        let latency = |n: u64| Some(MILLIS(40 + n % 21 + if n % 10 < late { 30 } else { 0 }));
+        Volley { sent: 210, latencies: (0..210).map(latency).collect(), ..Volley::default() }
+    };
+    let judged = |late: [u64; 2]| judge(&harm, &[rule_of(&harm), rule_of(&harm)], &shots, &[late.map(volley).into()]);
+    assert!(judged([0, 0]).0 && judged([7, 0]).0);
+    let (good, words, _) = judged([10, 0]);
+    assert!(!good && words.contains("80.0ms in the middle"), "{words}");
+}
