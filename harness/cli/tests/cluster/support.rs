@@ -52,7 +52,10 @@ pub(crate) fn finish(mut command: Command, bound: Duration) -> Output {
     });
     if waiting.recv_timeout(bound).is_err() {
         kill(pid, nix::sys::signal::Signal::SIGKILL);
-        panic!("{command:?} did not end within {bound:?}");
+        // What it has started may hold its output open.
+        let output = waiting.recv_timeout(Duration::from_secs(10)).ok().and_then(|()| waiter.join().ok());
+        let said = output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
+        panic!("{command:?} did not end within {bound:?}; it had said:\n{}", said.unwrap_or_default());
     }
     waiter.join().unwrap()
 }

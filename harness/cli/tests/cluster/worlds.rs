@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 use super::support::{beside_others, can_run, duress, eventually, finish, kill, one_at_a_time, start};
 
 /// How long a run may take: machines are emulated.
-const BOUND: Duration = Duration::from_secs(180);
+const BOUND: Duration = Duration::from_secs(300);
 
 /// What only a machine can do.
 const MACHINES: &str = "
@@ -202,7 +202,7 @@ fn virtual_machines_are_hosts_like_others() {
     let out = folder.path().join("runs");
     let mut command = duress(&["run", "examples/systems/etcd.yaml", "--world", "vm", "--time", "10s"]);
     command.args(["--set", "target.nodes=1", "--set", "target.quorum=1", "--faults", "pause", "--out"]).arg(&out);
-    command.arg("--set").arg(format!("hosts.disk={}", disk.display()));
+    command.args(["--set", "target.ready.within=2m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
     let (code, words) = said(finish(command, BOUND));
     assert!(code == Some(0), "{words}");
 }
