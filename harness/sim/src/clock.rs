@@ -209,6 +209,11 @@ impl Clock {
         self.stands = None;
     }
 
+    /// Whether they stand because the host is suspended.
+    pub(crate) fn stands(&self) -> bool {
+        self.stands.is_some()
+    }
+
     /// By how many nanoseconds the monotonic clock is behind because the host was suspended.
     pub(crate) fn missed(&self) -> u64 {
         self.missed.1

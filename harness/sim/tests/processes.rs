@@ -119,3 +119,15 @@ fn slow_hosts_do_less() {
         assert!(evidence(&slow, 1, Stage::Start).what.contains("10%"));
     }
 }
+
+#[test]
+fn a_suspension_is_proven_by_clocks_that_stand_until_the_last_one_is_over() {
+    let inner = Timed { number: 2, ..on(n1(), HostHarm::Suspend, 600 * MS, 100 * MS) };
+    let run = run(1, vec![on(n1(), HostHarm::Suspend, 500 * MS, 400 * MS), inner]);
+    for fault in [1, 2] {
+        assert!([Stage::Start, Stage::End].into_iter().all(|stage| evidence(&run, fault, stage).proven), "{fault}");
+    }
+    assert!(evidence(&run, 2, Stage::End).measured.is_empty(), "they still stand");
+    let behind = evidence(&run, 1, Stage::End).measured["behind_ms_n1"];
+    assert!((399.0..=401.0).contains(&behind), "{behind}");
+}

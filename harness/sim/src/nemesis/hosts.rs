@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_conductor::InForce;
-use duress_fault::{DiskHarm, HostHarm, Share};
+use duress_fault::{DiskHarm, Effect, HostHarm, Share};
 use duress_history::{Host, Stage};
 
 use super::Measured;
@@ -140,12 +140,16 @@ impl Running<'_> {
             HostHarm::Clock { clocks, .. } => self.measure_clocks(clocks, host, stage, figures),
             HostHarm::Suspend => {
                 let (words, well) = self.measure_process(one, HostHarm::Stop, host, name, stage);
-                if start {
-                    return (words, well);
+                if clock.stands() {
+                    let suspends = |other: &InForce| {
+                        other.resolved.effect == Effect::Hosts(harm) && other.resolved.hosts.contains(name)
+                    };
+                    let by_another = self.s.conductor.in_force().iter().any(|one| one.is_standing() && suspends(one));
+                    return (format!("{words}, and its clocks stand"), well && (start || by_another));
                 }
                 let behind = clock.missed() as f64 / 1e6;
                 figures.insert(format!("behind_ms_{name}").into(), behind);
-                (format!("{words}, and its clocks are {behind:.3} ms behind"), well)
+                (format!("{words}, and its clocks are {behind:.3} ms behind"), well && !start)
             }
             HostHarm::Slow(share) if host < nodes => {
                 let gets = least(&self.s.nodes[host].slow);
