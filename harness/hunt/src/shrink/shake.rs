@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use duress_fault::{Fault, LinkHarm, Timed};
+use duress_fault::{Fault, Grudge, LinkHarm, Timed};
 use duress_seed::Seed;
 
 use super::operations::leave_out;
@@ -70,6 +70,9 @@ impl Shrinker<'_> {
             (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
             if number % 2 == 1 {
                 other_delays(&mut case, seed(4));
+            }
+            if number % 4 >= 2 {
+                other_link(&mut case, original, seed(5));
             }
             case.schedule.sort_by_key(|timed| (timed.at, timed.number));
             case
@@ -135,5 +138,29 @@ fn other_delays(case: &mut Case, seed: Seed) {
     for (by, key) in delays.into_iter().zip(0..) {
         let millis = by.as_secs_f64() * 1e3 * seed.decide(&[key]).log_uniform(0.7, 1.4);
         *by = Duration::from_millis(millis.ceil() as u64).min(longest);
+    }
+}
+
+/// Has a fault spare one of its links, or hit one more that the `original` harms in the same way: then it may do the
+/// work of another fault.
+fn other_link(case: &mut Case, original: &Case, seed: Seed) {
+    let hosts = case.scenario.host_names();
+    let at = seed.decide(&[0]).below(case.schedule.len().max(1) as u64) as usize;
+    let Some(Timed { fault: Fault::Links { grudge: Grudge::Links { links, .. }, harm, .. }, .. }) =
+        case.schedule.get_mut(at)
+    else {
+        return;
+    };
+    let alike = original.schedule.iter().filter_map(|timed| match &timed.fault {
+        Fault::Links { grudge: Grudge::Links { links, .. }, harm: other, .. } if other == harm => Some(links),
+        _ => None,
+    });
+    let known: Vec<_> =
+        alike.flatten().chain(&*links).filter(|(a, b)| hosts.contains(a) && hosts.contains(b)).collect();
+    let Some(link) = seed.decide(&[1]).pick(&known).map(|link| (*link).clone()) else { return };
+    match links.iter().position(|other| *other == link) {
+        Some(at) if links.len() > 1 => drop(links.remove(at)),
+        Some(_) => {}
+        None => links.push(link),
     }
 }
