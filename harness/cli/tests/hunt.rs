@@ -509,3 +509,14 @@ fn clocks_that_are_asked_to_jump_break_leases_and_nothing_else() {
     assert_eq!(replay.status.code(), Some(1), "{}", text(&replay));
     assert_eq!(hunt("target.reads=log").0, Some(0));
 }
+
+#[test]
+fn a_leader_whose_clock_falls_behind_outlives_its_lease() {
+    let out = tempfile::tempdir().unwrap();
+    for kind in ["clock-rate", "clock-freeze", "suspend"] {
+        let wrong = ["--also", kind, "--seed", "200001", "--seeds", "2000", "--shrink", "0s"];
+        let (code, results) =
+            hunt(&[&["--target", "paxos", "--set", "target.reads=lease"], &wrong[..]].concat(), out.path());
+        assert_eq!(code, Some(1), "{kind}: {results:#}");
+    }
+}

@@ -421,18 +421,21 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
 }
 
 /// A lease is only put to the test while its holder is cut off, and a clock that goes wrong at any odd time seldom
-/// does so then. If wrong clocks were asked for, in half of the runs one comes right after the longest partition has begun:
-/// the leader's falls behind, or the others' leap ahead.
+/// does so then. If wrong clocks were asked for, in half of the runs one comes right after the longest partition has
+/// begun: the leader's falls behind, or the others' leap ahead.
 fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
     let (target, decide) = (&case.scenario.target, |what| draw.decide(about::AMBUSH, what));
     if lease_drift(target).is_none() || !target.leads() || decide(0).chance(0.5) {
         return None;
     }
-    let by = Nanos::try_from(draw.scale(about::AMBUSH, 1, notice(target), notice(target) * 8).as_nanos()).ok()?;
     let clock = |clocks, change| HostHarm::Clock { clocks, change };
     let (who, harm) = match decide(2).pick(&extras.wrong_clocks())? {
-        Kind::ClockJump => (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(by))),
-        Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-500_000))),
+        Kind::ClockJump => {
+            let by = draw.scale(about::AMBUSH, 1, notice(target), notice(target) * 8);
+            (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(Nanos::try_from(by.as_nanos()).ok()?)))
+        }
+        // At half its speed the lease is still over before the others have elected somebody.
+        Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-900_000))),
         Kind::ClockFreeze => (Selector::Primary, clock(Clocks::All, ClockChange::Freeze)),
         Kind::Suspend => (Selector::Primary, HostHarm::Suspend),
         _ => return None,

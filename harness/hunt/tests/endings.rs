@@ -276,8 +276,10 @@ impl Judge for KeptWaiting {
 fn a_search_that_ran_out_of_time_is_tried_once_more() {
     let mut toys = Toys { world: World::new(), fleet: Typed::new(Flaw::None, Clients), flaw: Flaw::None };
     let run = toys.simulate(&Case::of(&scenario()));
-    let is_unknown = |(limit, times): (Limit, u32)| {
-        duress_hunt::judge(&run, &[Box::new(KeptWaiting(limit, times.into()))], &Budget::default()).unknown.is_some()
+    let unknown = |limit: Limit, times: u32| {
+        duress_hunt::judge(&run, &[Box::new(KeptWaiting(limit, times.into()))], &Budget::default()).unknown
     };
-    assert_eq!([(Limit::Time, 1), (Limit::Time, 2), (Limit::Memory, 1)].map(is_unknown), [false, true, true]);
+    assert_eq!(unknown(Limit::Time, 1), None);
+    assert_eq!(unknown(Limit::Time, 2).as_deref(), Some("Given up."));
+    assert_eq!(unknown(Limit::Memory, 1).as_deref(), Some("Given up."));
 }

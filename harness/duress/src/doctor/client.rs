@@ -12,7 +12,8 @@ use super::{Check, Lack};
 
 /// An address of this machine at which nobody serves.
 const NOBODY: &str = "127.99.99.99";
-/// How long an answer may take: the first one of a program that has to start, on a busy machine too, and a request that is given up.
+/// How long an answer may take: the first one of a program that has to start, on a busy machine too, and a
+/// request that is given up.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// How long a program may go on when it is asked nothing more.
 const LAST: Duration = Duration::from_secs(2);
