@@ -349,6 +349,10 @@ impl Teller {
             }
             return;
         }
+        if let Some((since, false)) = self.answers {
+            self.answers = Some((since, true));
+            self.say(since, ANSWERS.into());
+        }
         // Nothing has happened since it was asked: question and answer are one point.
         if let Some(point) = self.points.last_mut().filter(|point| point.begins == Some(completion.process)) {
             let asked = point.text.trim_end_matches('.');
@@ -525,6 +529,22 @@ mod tests {
                 "6. At 0.008s: p3 asks: write x = 1.",
                 "7. At 0.009s: Everything has been healed.",
                 "8. At 0.009s: p3 still waits for its answer.",
+            ]
+        );
+    }
+
+    #[test]
+    fn last_questions_that_fail_come_after_the_recovery() {
+        let mut lost = told(5, 1);
+        if let EventKind::Complete(completion) = &mut lost.kind {
+            (completion.outcome, completion.error) = (Outcome::Info, Some("timeout".into()));
+        }
+        let phase = |ms, phase| event(ms, EventKind::Phase { phase });
+        assert_eq!(
+            story(&[phase(1, Phase::Main), phase(3, Phase::Final), asks(4, 1), lost], &[]),
+            [
+                "1. At 0.003s: Every node answers again.",
+                "2. At 0.005s: p1 never learns what became of: write x = 1 (timeout).",
             ]
         );
     }
