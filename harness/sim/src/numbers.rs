@@ -19,7 +19,8 @@ pub enum Numbering {
     /// Likewise, and the run [tells](crate::SimRun::numbers) which they were, as it does of those kept.
     Told,
     /// As in another run: each has the number of what was sent there on the same link at the same
-    /// time, or else last before it. Where nothing was, it is 0.
+    /// time, or else last before it. Where nothing was, or a few have had that number already, it
+    /// gets a new one.
     Kept(Numbers),
 }
 
@@ -70,18 +71,55 @@ impl fmt::Debug for Numbers {
     }
 }
 
+/// So many more messages may have the number of one that is kept. Were there no end to it, one that was
+/// lost would cut its link for good, and a sound cluster would be found not to recover.
+const LENT: u32 = 8;
+/// New numbers are counted from here, where no run has got to.
+const NEW: u64 = 1_000_000_000;
+
+/// Where a link stands among the numbers that are kept.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    /// Which of the links it is.
+    link: u32,
+    /// So many of its messages are past.
+    past: u32,
+    /// So many others have had the number of the last of them.
+    lent: u32,
+}
+
+impl Place {
+    /// The number of what is sent now, if there is one for it.
+    fn number(&mut self, kept: &Numbers, now: u64) -> Option<u64> {
+        let numbers = &kept.links()[self.link as usize].1;
+        let sent = |past: u32| numbers.get(past as usize).map(|(sent, _)| *sent);
+        while sent(self.past).is_some_and(|sent| sent < now) {
+            (self.past, self.lent) = (self.past + 1, 0);
+        }
+        // Of several at the same time each is taken once.
+        if sent(self.past) == Some(now) {
+            (self.past, self.lent) = (self.past + 1, 0);
+        } else if self.lent < LENT {
+            self.lent += 1;
+        } else {
+            return None;
+        }
+        self.past.checked_sub(1).map(|last| numbers[last as usize].1)
+    }
+}
+
 /// What gives numbers during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Numberer {
-    /// Per link: so many so far.
+    /// Per link: so many have been counted.
     counts: Vec<u64>,
     /// Whether anything but counting is to be done.
     more: bool,
     /// What is told: link, time, number.
     told: Vec<(u32, u64, u64)>,
     kept: Numbers,
-    /// Per link: where it stands among those that are kept, and how many of its messages are past.
-    places: Vec<Option<(u32, u32)>>,
+    /// Per link, if numbers are kept.
+    places: Vec<Option<Place>>,
 }
 
 impl Numberer {
@@ -98,7 +136,7 @@ impl Numberer {
             self.places.resize(hosts * hosts, None);
             for (at, ((from, to), _)) in (0..).zip(numbers.links()) {
                 if let (Some(from), Some(to)) = (place(from), place(to)) {
-                    self.places[from * hosts + to] = Some((at, 0));
+                    self.places[from * hosts + to] = Some(Place { link: at, past: 0, lent: 0 });
                 }
             }
         }
@@ -107,18 +145,22 @@ impl Numberer {
     /// The number of the next message of a link, sent now.
     #[inline]
     pub(crate) fn next(&mut self, link: usize, now: u64) -> u64 {
+        if self.more { self.other(link, now) } else { self.count(link) }
+    }
+
+    #[inline]
+    fn count(&mut self, link: usize) -> u64 {
         self.counts[link] += 1;
-        if self.more { self.other(link, now) } else { self.counts[link] }
+        self.counts[link]
     }
 
     fn other(&mut self, link: usize, now: u64) -> u64 {
-        let Some(place) = self.places.get_mut(link) else {
-            self.told.push((link as u32, now, self.counts[link]));
-            return self.counts[link];
-        };
-        let number = match place {
-            Some(place) => kept(&self.kept.links()[place.0 as usize].1, &mut place.1, now),
-            None => 0,
+        let number = match self.places.get_mut(link) {
+            None => self.count(link),
+            Some(place) => {
+                let kept = place.as_mut().and_then(|place| place.number(&self.kept, now));
+                kept.unwrap_or_else(|| NEW + self.count(link))
+            }
         };
         self.told.push((link as u32, now, number));
         number
@@ -133,19 +175,6 @@ impl Numberer {
         });
         Numbers::new(links.collect())
     }
-}
-
-/// The number of what is sent now on a link of which so many messages are past.
-fn kept(numbers: &[(u64, u64)], past: &mut u32, now: u64) -> u64 {
-    let sent = |past: u32| numbers.get(past as usize).map(|(sent, _)| *sent);
-    while sent(*past).is_some_and(|sent| sent < now) {
-        *past += 1;
-    }
-    // Of several at the same time each is taken once.
-    if sent(*past) == Some(now) {
-        *past += 1;
-    }
-    past.checked_sub(1).map_or(0, |last| numbers[last as usize].1)
 }
 
 #[cfg(test)]
@@ -175,6 +204,17 @@ mod tests {
         };
         assert_eq!(again(&sent), numbers);
         assert_eq!(again(&[(1, 5), (1, 9)]), [1, 4], "by the time, whatever was sent between");
-        assert_eq!(again(&[(1, 3), (1, 6), (1, 8), (1, 8), (3, 8)]), [0, 2, 3, 3, 0], "the last before, if any");
+        assert_eq!(
+            again(&[(1, 4), (1, 6), (1, 8), (1, 8), (3, 8)]),
+            [NEW + 1, 2, 3, 3, NEW + 1],
+            "the last before, if any"
+        );
+    }
+
+    #[test]
+    fn no_fate_is_met_for_ever() {
+        let mut kept = numberer(&Numbering::Kept(Numbers::new(vec![((name(0), name(1)), vec![(100, 7), (200, 9)])])));
+        let numbers: Vec<u64> = (100..112).chain([201]).map(|now| kept.next(1, now)).collect();
+        assert_eq!(numbers, [7, 7, 7, 7, 7, 7, 7, 7, 7, NEW + 1, NEW + 2, NEW + 3, 9]);
     }
 }
