@@ -438,7 +438,6 @@ fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> Checked
             hosts.get(name.as_str()).cloned().ok_or_else(unknown)
         };
         most(&format!("chance[{number}].messages"), messages.len(), MAX_NAMES)?;
-        // What was sent before everything whose number was kept has the number 0.
         if let Some((first, last)) = messages.iter().find(|(first, last)| first > last) {
             return Err(format!("chance[{number}].messages: there are no messages from {first} to {last}"));
         }

@@ -26,5 +26,19 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     // 0 valid, 1 invalid.
     let wanted = if results["failed"] == 0 { 0 } else { 1 };
     assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", words());
+    if let Some(bug) = bug {
+        results["findings"].as_array().into_iter().flatten().for_each(|finding| needs(bug, finding));
+    }
     results
+}
+
+/// Without the bug the same case is no violation: else the hunt or the shrinker has made one up.
+fn needs(bug: Bug, finding: &Value) {
+    let file = finding["repro"].as_str().expect("every finding has a file");
+    let (with, planted) = (std::fs::read_to_string(file).expect("it can be read"), format!("bug: {}", bug.name()));
+    assert!(with.contains(&planted), "{with}");
+    std::fs::write(file, with.replace(&planted, "bug: none")).expect("it can be written");
+    let output = Command::new(env!("CARGO_BIN_EXE_duress")).args(["replay", file]).output().expect("duress starts");
+    // 2: it is not the run that was found, and violates nothing.
+    assert_eq!(output.status.code(), Some(2), "{}\n{with}", String::from_utf8_lossy(&output.stdout));
 }
