@@ -146,6 +146,12 @@ fn a_seed_that_lost_a_write_is_clean() {
     assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 15, "{results:#}");
 }
 
+/// A lease that was renewed by a leader whose clock was behind ran out 1.6 ms early by that of the next one.
+#[test]
+fn a_seed_that_granted_a_lock_twice_is_clean() {
+    clean(&["examples/bugs/paxos-locks.yaml", "--seed", "183485", "--seeds", "1"]);
+}
+
 /// It holds no copy of the set: one run in forty was invalid when a last read was expected of it.
 #[test]
 fn an_oracle_is_no_replica() {

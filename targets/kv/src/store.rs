@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::{Key, Op, Refusal, Reply, Request, Value};
 use crate::bugs::Bug;
 use locks::Locks;
+pub use locks::MAX_CLOCK_OFFSET;
 pub use sessions::MAX_CLIENTS;
 use sessions::Sessions;
 pub use transaction::{Begun, Isolation};

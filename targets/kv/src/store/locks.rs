@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::Outcome;
 use crate::api::{ClientId, LockName, Refusal, Reply, Token};
 
+/// By so much the wall clocks of two leaders may differ. A lease may begin by one that is behind and end by one that is
+/// ahead, so its lock is kept from others for that much longer (Gray and Cheriton, "Leases", 1989, allow for it at
+/// the holder).
+pub const MAX_CLOCK_OFFSET: Duration = Duration::from_millis(25);
+
 /// The locks that are held, or were when their lease ran out.
 ///
 /// Tokens come from one counter for all locks, so they increase per lock forever although a
@@ -22,14 +27,14 @@ pub(super) struct Locks {
 struct Holder {
     client: ClientId,
     token: Token,
-    /// The replicated time from which the lock is free again.
+    /// The replicated time from which the lease is over.
     until: Duration,
 }
 
 impl Locks {
-    /// Grants a lock that nobody holds. Not reentrant: the holder itself is refused too.
+    /// Grants a lock that nobody holds, by any clock. Not reentrant: the holder itself is refused too.
     pub(super) fn acquire(&mut self, lock: &LockName, client: ClientId, lease: Duration, time: Duration) -> Outcome {
-        if self.holders.get(lock).is_some_and(|holder| time < holder.until) {
+        if self.holders.get(lock).is_some_and(|holder| time < holder.until.saturating_add(MAX_CLOCK_OFFSET)) {
             return Err(Refusal::LockHeld);
         }
         self.granted += 1;

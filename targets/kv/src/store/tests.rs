@@ -63,7 +63,11 @@ fn a_lock_is_held_until_its_lease_runs_out() {
     assert_eq!(store.apply(&at(14, request(1, 3, renew(1)))), Ok(Reply::Done));
     assert_eq!(store.apply(&at(18, request(2, 3, acquire("l", 5)))), Err(Refusal::LockHeld));
     assert_eq!(store.apply(&at(19, request(1, 4, renew(1)))), Err(Refusal::NotHolder));
-    assert_eq!(store.apply(&at(19, request(2, 4, acquire("l", 5)))), Ok(Reply::Granted(Token(2))));
+    // The clock that says so may be ahead of the one by which it was renewed.
+    let late = |by, request| Command::Request { request, at: Duration::from_secs(19) + by };
+    let nearly = MAX_CLOCK_OFFSET - Duration::from_nanos(1);
+    assert_eq!(store.apply(&late(nearly, request(3, 1, acquire("l", 5)))), Err(Refusal::LockHeld));
+    assert_eq!(store.apply(&late(MAX_CLOCK_OFFSET, request(2, 4, acquire("l", 5)))), Ok(Reply::Granted(Token(2))));
     let release = |token| Op::Release { lock: "l".into(), token: Token(token) };
     assert_eq!(store.apply(&at(19, request(1, 5, release(1)))), Err(Refusal::NotHolder));
     assert_eq!(store.apply(&at(19, request(2, 5, release(2)))), Ok(Reply::Done));
