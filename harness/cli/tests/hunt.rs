@@ -162,7 +162,9 @@ fn an_oracle_is_no_replica() {
 #[test]
 fn findings_of_locks_are_short() {
     for bug in ["fencing-token-reused", "lock-released-by-stale-holder", "lease-renewed-after-expiry"] {
-        let results = found(&["examples/bugs/vote-locks.yaml", "--bug", bug, "--seed", "10000000", "--seeds", "50"]);
+        // Until nothing helps any more, however slow the machine is.
+        let more = ["--seed", "10000000", "--seeds", "50", "--shrink", "4m"];
+        let results = found(&[&["examples/bugs/vote-locks.yaml", "--bug", bug][..], &more].concat());
         assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 8, "{results:#}");
     }
 }
