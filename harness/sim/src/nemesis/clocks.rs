@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_fault::{ClockChange, Clocks, Effect, HostHarm};
+use duress_fault::{ClockChange, Clocks, HostHarm};
 use duress_history::{Host, Stage};
 
 use super::Measured;
@@ -122,11 +122,9 @@ impl Running<'_> {
 
     /// What is in force on a host's clocks.
     fn changes_of(&self, host: &Host) -> Vec<(Clocks, ClockChange)> {
-        let others =
-            self.s.conductor.in_force().iter().filter(|one| one.is_standing() && one.resolved.hosts.contains(host));
-        others
-            .filter_map(|one| match one.resolved.effect {
-                Effect::Hosts(HostHarm::Clock { clocks, change }) => Some((clocks, change)),
+        self.harms_on(host)
+            .filter_map(|(_, harm)| match harm {
+                HostHarm::Clock { clocks, change } => Some((clocks, change)),
                 _ => None,
             })
             .collect()

@@ -124,6 +124,14 @@ impl Running<'_> {
         self.s.nodes[host].starting
     }
 
+    /// What the faults in force do to a host, each with its number.
+    pub(super) fn harms_on(&self, host: &Host) -> impl Iterator<Item = (u64, HostHarm)> {
+        self.s.conductor.in_force().iter().filter_map(move |one| match one.resolved.effect {
+            Effect::Hosts(harm) if one.is_standing() && one.resolved.hosts.contains(host) => Some((one.number, harm)),
+            _ => None,
+        })
+    }
+
     /// The state of one host against what is claimed of it.
     pub(super) fn measure_host(
         &self,
@@ -141,10 +149,7 @@ impl Running<'_> {
             HostHarm::Suspend => {
                 let (words, well) = self.measure_process(one, HostHarm::Stop, host, name, stage);
                 if clock.stands() {
-                    let suspends = |other: &InForce| {
-                        other.resolved.effect == Effect::Hosts(harm) && other.resolved.hosts.contains(name)
-                    };
-                    let by_another = self.s.conductor.in_force().iter().any(|one| one.is_standing() && suspends(one));
+                    let by_another = self.harms_on(name).any(|(_, other)| other == harm);
                     return (format!("{words}, and its clocks stand"), well && (start || by_another));
                 }
                 let behind = clock.missed() as f64 / 1e6;

@@ -102,11 +102,8 @@ impl Running<'_> {
                 let Some(client) = usize::from(host).checked_sub(self.plan.course.nodes.len()) else { return };
                 let name = &self.plan.course.clients[client];
                 // Of several such faults the first one tells when its turns are.
-                let slows = |one: &&InForce| {
-                    let slow = matches!(one.resolved.effect, Effect::Hosts(HostHarm::Slow(_)));
-                    slow && one.is_standing() && one.resolved.hosts.contains(name)
-                };
-                match self.s.conductor.in_force().iter().find(slows).is_some_and(|first| first.number == fault) {
+                let first = self.harms_on(name).find(|(_, harm)| matches!(harm, HostHarm::Slow(_)));
+                match first.is_some_and(|(number, _)| number == fault) {
                     true => self.slow_client(fault, client),
                     false => self.after(SLICE_NANOS, Event::Again { fault, host }),
                 }
