@@ -14,9 +14,25 @@ use super::support::{beside_others, can_run, duress, eventually, finish, kill, o
 /// How long a run may take: machines are emulated.
 const BOUND: Duration = Duration::from_secs(300);
 
+/// A fault of each sort. Emulated machines on busy processors take half a second for an operation: with the usual timeouts
+/// and ten clients they would answer nothing but what has been given up. The power goes last, for booting takes them long.
+const EACH_SORT: &str = "
+target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
+workload: {kind: register, concurrency: 2}
+time: 16s
+seed: 3
+faults:
+  - {at: 1s, lasts: 2s, partition: {links: [[n1, n2]]}}
+  - {at: 1s, lasts: 2s, clock-jump: {who: n3, by: 1m}}
+  - {at: 4s, lasts: 1s, suspend: n1}
+  - {at: 6s, lasts: 1s, new-address: n3}
+  - {at: 12s, lasts: 2s, power-loss: n2}
+";
+
 /// What only a machine can do.
 const MACHINES: &str = "
-target: {kind: paxos, nodes: 3}
+target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
+workload: {kind: register, concurrency: 2}
 hosts: {clocks: machine, memory_mb: 128}
 time: 12s
 faults:
@@ -80,9 +96,10 @@ fn holds(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     assert!(code == Some(2) && said.contains("4 of 4 faults not proven"), "{world}: {code:?} {said}");
     let (code, said) = run(&["examples/atc-split-brain.yaml"]);
     assert!(code == Some(1) && said.contains("split-brain"), "{world}: {code:?} {said}");
-    let faults = "partition,suspend,clock-jump,power-loss,new-address";
-    let (code, said) = run(&["--target", "paxos", "--nodes", "3", "--time", "16s", "--seed", "3", "--faults", faults]);
-    assert!(code == Some(0) && said.contains("faults proven and healed"), "{world}: {code:?} {said}");
+    let scenario = out.path().join("each-sort.yaml");
+    fs::write(&scenario, EACH_SORT).unwrap();
+    let (code, said) = run(&[scenario.to_str().unwrap()]);
+    assert!(code == Some(0) && said.contains("5 faults proven and healed"), "{world}: {code:?} {said}");
 }
 
 /// Puts etcd into a folder with all that it needs to run there, as small images have it.
