@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use duress_history::{Host, Phase, Time};
 
-use super::reports;
+use super::{deaths, reports};
 use crate::{Run, words};
 
-/// The elections of a run. A node leads from when it says so until it says otherwise, is crashed by
-/// a fault, or the run ends; of several, the one of the highest term counts.
+/// The elections of a run. A node leads from when it says so until it says otherwise, its process
+/// ends, or the run does; of several, the one of the highest term counts.
 pub(super) struct Elections {
     /// When the first leader said so.
     first: Option<Time>,
@@ -31,11 +31,7 @@ impl Elections {
             .filter(|(_, report)| report.role.is_some() || report.term.is_some())
             .map(|(at, report)| (at, &report.node, report.leads.then_some(report.term.unwrap_or(0))))
             .collect();
-        for fault in run.faults.iter().filter(|fault| fault.kind == "crash") {
-            said.extend(
-                fault.start.into_iter().flat_map(|start| fault.hosts.iter().map(move |host| (start, host, None))),
-            );
-        }
+        said.extend(deaths(run).map(|(at, node)| (at, node, None)));
         said.sort_by_key(|(at, ..)| *at);
         let mut elections =
             Elections { first: None, changes: 0, without: Duration::ZERO, last: None, lasted: Duration::ZERO };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_history::{Host, Operation, Outcome, Time};
 
-use super::{Findings, acknowledged, reports};
+use super::{Findings, acknowledged, deaths, reports};
 use crate::{Run, words};
 
 /// How many terms or pairs are told one by one.
@@ -267,7 +267,7 @@ impl Belief {
 }
 
 /// When two nodes believed at the same time that they led. A belief lasts until the node says
-/// otherwise, or is crashed by a fault, or the run ends.
+/// otherwise, or its process ends, or the run does.
 pub(super) fn believed(run: &Run<'_>) -> Belief {
     // (time, node, the term it leads in from then on)
     let mut changes: Vec<(Time, &Host, Option<u64>)> = reports(run)
@@ -275,11 +275,7 @@ pub(super) fn believed(run: &Run<'_>) -> Belief {
         .filter(|(_, report)| report.role.is_some() || report.term.is_some())
         .map(|(at, report)| (at, &report.node, report.term.filter(|_| report.leads)))
         .collect();
-    for fault in run.faults.iter().filter(|fault| fault.kind == "crash") {
-        if let Some(start) = fault.start {
-            changes.extend(fault.hosts.iter().map(|host| (start, host, None)));
-        }
-    }
+    changes.extend(deaths(run).map(|(at, node)| (at, node, None)));
     changes.sort_by_key(|(at, ..)| *at);
     let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
     let mut belief = Belief::default();

@@ -22,7 +22,7 @@ mod lost;
 
 use std::collections::BTreeMap;
 
-use duress_history::{EventKind, Function, NodeReport, Op, Operation, Outcome, Time, Value};
+use duress_history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
 use crate::{Judge, Report, Run, Settings};
 
@@ -80,6 +80,12 @@ impl Judge for SplitBrain {
         }
         report
     }
+}
+
+/// When which node's process ended.
+fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
+    let deadly = run.faults.iter().filter(|fault| kills(&fault.kind));
+    deadly.flat_map(|fault| fault.hosts.iter().filter_map(|host| Some((fault.start?, host))))
 }
 
 /// What has been found so far.

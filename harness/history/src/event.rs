@@ -214,6 +214,18 @@ pub struct FaultEvent {
     pub links: Vec<(Host, Host)>,
 }
 
+/// Whether the hosts of a fault of this kind have no process from its start to its end. That goes for faults that
+/// nobody scheduled too: a node that was shut off by another, has ended, or has halted for its disk.
+pub fn takes_down(kind: &str) -> bool {
+    matches!(kind, "crash" | "power-loss" | "shutdown" | "new-address" | "fence" | "exit" | "halt")
+}
+
+/// Whether a fault of this kind ends the processes of its hosts, and with them all that they believed. They may run
+/// again before its end; see [`takes_down`].
+pub fn kills(kind: &str) -> bool {
+    takes_down(kind) || kind == "crash-loop"
+}
+
 /// What was measured of a fault: it took effect, or it was healed, or not.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {

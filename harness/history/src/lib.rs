@@ -17,7 +17,7 @@ mod value;
 
 pub use event::{
     Client, Completion, Event, EventKind, Evidence, Fact, FaultEvent, Header, Invocation, NodeReport, Outcome, Phase,
-    Sample, Stage,
+    Sample, Stage, kills, takes_down,
 };
 pub use op::{Function, Op, PROBES, Process};
 pub use operation::{Conventions, Failed, Known, Moment, NilRead, Operation};

@@ -301,7 +301,7 @@ impl Teller {
 
     fn fault(&mut self, at: Time, fault: &FaultEvent) {
         let mut text = deed(fault, true);
-        if matches!(fault.kind.as_str(), "crash" | "power-loss" | "exit" | "fence") {
+        if duress_history::kills(&fault.kind) {
             for host in &fault.hosts {
                 if self.leading.remove(host).is_some() && fault.hosts.len() > 1 {
                     text.push_str(&format!(" {host} had led."));

@@ -5,9 +5,9 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_conductor::{HeldBack, Order, Standing, UNSCHEDULED};
-use duress_fault::{Fault, Grudge, HostHarm, LinkHarm, Part, Selector, Share, Timed, Trigger, Turn};
-use duress_history::Stage;
+use duress_conductor::{Departure, HeldBack, Order, Standing, UNSCHEDULED};
+use duress_fault::{Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Part, Selector, Share, Timed, Trigger, Turn};
+use duress_history::{Stage, takes_down};
 use proptest::prelude::*;
 use world::{Seen, World};
 
@@ -221,4 +221,16 @@ fn a_quorum_is_healed_first_and_what_was_shut_off_in_it_is_started() {
     world.settle();
     assert_eq!(world.conductor.standing(), Standing::Nothing);
     assert_eq!(world.conductor.held(), None);
+}
+
+#[test]
+fn those_who_read_a_history_know_which_faults_take_nodes_down() {
+    for (kind, _) in Kind::ALL {
+        let down = kind.typical().iter().any(|effect| matches!(effect, Effect::Hosts(harm) if harm.takes_down()));
+        assert_eq!(takes_down(kind.name()), down, "{kind}");
+    }
+    let (exit, halt) = (Departure::Exit(String::new()), Departure::Halt(String::new()));
+    for departure in [Departure::Fenced { by: 0, gone: true }, exit, halt] {
+        assert!(takes_down(departure.kind()), "{departure:?}");
+    }
 }

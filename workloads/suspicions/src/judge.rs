@@ -6,18 +6,16 @@
 //! - *complete*: an answer names everybody who had been dead for so long when it was asked for;
 //! - *accurate*: it names nobody who had been there for so long when it was given.
 //!
-//! A node that was started less long ago may answer what it likes: it can't know yet.
+//! A node that was started less long ago may answer what it likes: it can't know yet. Of one that is killed again and
+//! again anything may be said.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checkers::{Class, FaultSpan, Judge, Report, Run, Settings};
-use duress_history::{Outcome, Time};
+use duress_history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
-
-/// Faults by which a node is dead. Others only make it look so.
-const DEADLY: &[&str] = &["crash", "power-loss", "new-address"];
 
 /// The judge.
 #[derive(Clone, Copy, Debug)]
@@ -35,9 +33,10 @@ struct Opinion {
     right: Option<Time>,
 }
 
-/// Whether a fault that kills a host was in force all the time.
+/// Whether a fault kept a host without a process all the time.
 fn dead(fault: &FaultSpan, host: &str, from: Time, to: Time) -> bool {
-    fault.hosts.iter().any(|hit| hit == host)
+    takes_down(&fault.kind)
+        && fault.hosts.iter().any(|hit| hit == host)
         && fault.start.is_some_and(|start| start <= from)
         && fault.end.is_none_or(|end| end >= to)
 }
@@ -52,7 +51,7 @@ impl Judge for Detection {
     }
 
     fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
-        let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| DEADLY.contains(&fault.kind.as_str())).collect();
+        let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| kills(&fault.kind)).collect();
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
         let nodes: Vec<&str> = nodes.map(|node| node.as_str()).collect();
         let hits = |host: &str, from: Time, to: Time| {

@@ -52,6 +52,19 @@ fn who_is_dead_has_to_be_named_in_time_and_nobody_else() {
 }
 
 #[test]
+fn it_is_all_one_how_a_node_came_to_be_dead() {
+    for kind in ["shutdown", "power-loss", "new-address", "halt"] {
+        assert_eq!(said(kind, &[(2_500, true)]).verdict, Verdict::Valid, "{kind}");
+        assert_eq!(said(kind, &[(2_500, false)]).verdict, Verdict::Invalid, "{kind}");
+    }
+}
+
+#[test]
+fn who_dies_again_and_again_may_be_taken_for_either() {
+    assert_eq!(said("crash-loop", &[(2_400, true), (2_500, false)]).verdict, Verdict::Valid);
+}
+
+#[test]
 fn who_only_stands_still_is_not_dead() {
     // Two mistakes: it was thought better of between them.
     let report = said("pause", &[(1_500, true), (1_600, true), (1_700, false), (1_800, true)]);

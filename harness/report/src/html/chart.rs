@@ -318,10 +318,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
                 let span = Span { from: at, to: end, role, leads: report.leads };
                 close(&report.node, open.insert(report.node.clone(), span), at);
             }
-            EventKind::Fault(fault)
-                if fault.stage == Stage::Start
-                    && matches!(fault.kind.as_str(), "crash" | "power-loss" | "exit" | "fence") =>
-            {
+            EventKind::Fault(fault) if fault.stage == Stage::Start && duress_history::kills(&fault.kind) => {
                 fault.hosts.iter().for_each(|host| close(host, open.remove(host), at));
             }
             _ => {}
