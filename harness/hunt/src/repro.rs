@@ -101,6 +101,9 @@ struct TimedRow {
     /// What it waits for first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     when: Option<TriggerRow>,
+    /// Whether it hits any node if none is known to lead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    or_anybody: bool,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -463,7 +466,14 @@ fn write_trigger(trigger: &Trigger) -> TriggerRow {
 fn write_timed(timed: &Timed) -> TimedRow {
     let fault = fault_to_yaml(&timed.fault);
     let when = timed.when.as_ref().map(write_trigger);
-    TimedRow { number: timed.number, at: Span(timed.at), lasts: Span(timed.lasts), fault, when }
+    TimedRow {
+        number: timed.number,
+        at: Span(timed.at),
+        lasts: Span(timed.lasts),
+        fault,
+        when,
+        or_anybody: timed.or_anybody,
+    }
 }
 
 /// Whether a case's faults would be read back from its file: they may speak of hosts that it has no more.
@@ -519,5 +529,6 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Ch
         lasts: row.lasts.0,
         fault,
         when: row.when.as_ref().map(|when| reader.trigger(when)).transpose()?,
+        or_anybody: row.or_anybody,
     })
 }

@@ -66,6 +66,7 @@ fn what_is_drawn_is_read_again_as_it_was() {
             case.operations.skipped.insert((1, seed));
             if seed % 2 == 1 {
                 case.operations.without.insert("r7".into());
+                case.schedule.iter_mut().for_each(|timed| timed.or_anybody = true);
                 let disk = (("n1".into(), "n1".into()), vec![(5, 1), (5, 2), (1_000_000_007, 0)]);
                 let link = (("n2".into(), "c1".into()), vec![(seed, seed)]);
                 case.numbering = Numbering::Kept(Numbers::new(vec![link, disk]));

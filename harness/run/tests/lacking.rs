@@ -66,6 +66,7 @@ fn schedule() -> Schedule {
         lasts: Duration::from_secs(1),
         fault,
         when: None,
+        or_anybody: false,
     };
     Schedule::new(faults.into_iter().enumerate().map(timed).collect())
 }

@@ -135,7 +135,7 @@ fn air_traffic_control(seed: u64, failover: Failover, nodes: usize) -> (SimRun, 
     }
     let fault = Fault::from(Grudge::Links { links, one_way: false });
     let (at, lasts) = (Duration::from_secs(1), Duration::from_secs(3));
-    plan.course.schedule = vec![Timed { number: 1, at, lasts, fault, when: None }];
+    plan.course.schedule = vec![Timed { number: 1, at, lasts, fault, when: None, or_anybody: false }];
     let seed = Seed(seed).derive("target");
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(nodes as u16, seed) };
     run_registers(&mut world, &plan, &config, true)
@@ -178,6 +178,7 @@ fn what_was_acknowledged_survives_a_power_loss_of_all_nodes() {
             lasts: Duration::from_millis(100),
             fault: Fault::Hosts { who: Selector::All, harm: HostHarm::PowerLoss { torn: true } },
             when: None,
+            or_anybody: false,
         };
         plan.course.schedule = vec![power(1, 700), power(2, 1900)];
         let run = world.run(&plan, &paxos_config(seed, 3), &mut *workload(&plan, &options));
@@ -200,6 +201,7 @@ fn a_power_loss_tears_records_and_a_start_finds_out() {
                 lasts: Duration::from_millis(50),
                 fault: Fault::Hosts { who: Selector::One, harm: HostHarm::PowerLoss { torn: true } },
                 when: None,
+                or_anybody: false,
             })
             .collect();
         let run = world.run(&plan, &paxos_config(seed, 3), &mut *registers(&plan, 400));
@@ -226,6 +228,7 @@ fn paused_holder(seed: u64, fencing: bool) -> (SimRun, Results) {
         lasts: Duration::from_secs(3),
         fault: Fault::pause(Selector::Holder),
         when: None,
+        or_anybody: false,
     }];
     let work = Duration::from_millis(200);
     let options = Chosen::new(&lock::Plug, &[("fencing", fencing.into()), ("work", work.into())]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_fault::{Effect, Fault, Host, HostHarm, Lookout, Resolved, Timed, Turn};
+use duress_fault::{Effect, Fault, Host, HostHarm, Lookout, Resolved, Timed, Turn, Unresolvable};
 use duress_history::{Evidence, FaultEvent, Stage};
 use duress_seed::Seed;
 use smol_str::SmolStr;
@@ -224,7 +224,12 @@ impl Conductor {
         let down: BTreeSet<Host> = held.cloned().collect();
         let view = sight.view(&self.nodes, &self.clients, down);
         let timed = &self.planned[place].timed;
-        match timed.fault.resolve(&view, self.seed.derive("nemesis"), number) {
+        let resolve = |fault: &Fault| fault.resolve(&view, self.seed.derive("nemesis"), number);
+        let resolved = match resolve(&timed.fault) {
+            Err(Unresolvable::NoPrimary) if timed.or_anybody && now >= until => resolve(&timed.fault.at_anybody()),
+            resolved => resolved,
+        };
+        match resolved {
             Ok(resolved) => {
                 let lasts = Some(nanos(timed.lasts));
                 self.planned[place].fate = Fate::Applied;
@@ -326,7 +331,7 @@ impl Conductor {
 
     /// A fault that the schedule did not have is to be injected now, and healed after `lasts`.
     pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<Order> {
-        let timed = Timed { number, at: Duration::ZERO, lasts, fault, when: None };
+        let timed = Timed { number, at: Duration::ZERO, lasts, fault, when: None, or_anybody: false };
         let fate = Fate::Comes { until: now.saturating_add(nanos(PATIENCE)) };
         self.planned.push(Planned { timed, fate });
         vec![Order::Look { number }]

@@ -6,8 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_conductor::{Departure, HeldBack, Order, Standing, UNSCHEDULED};
-use duress_fault::{Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Part, Selector, Share, Timed, Trigger, Turn};
+use duress_fault::{
+    Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Part, Plan, Selector, Share, Timed, Trigger, Turn,
+};
 use duress_history::{Stage, takes_down};
+use duress_seed::Seed;
 use proptest::prelude::*;
 use world::{Seen, World};
 
@@ -56,7 +59,7 @@ fn schedule() -> impl Strategy<Value = Vec<Timed>> {
     proptest::collection::vec(one, 0..8).prop_map(|faults| {
         let faults = faults.into_iter().zip(1..).map(|((fault, when, at, lasts), number)| {
             let [at, lasts] = [at, lasts].map(Duration::from_millis);
-            Timed { number, at, lasts, fault, when }
+            Timed { number, at, lasts, fault, when, or_anybody: false }
         });
         faults.collect()
     })
@@ -166,8 +169,7 @@ proptest! {
             at: Duration::from_millis(500 * number),
             lasts: Duration::from_millis(700),
             fault: Fault::Hosts { who: Selector::One, harm: HostHarm::Slow(Share::percent(10)) },
-            when: None,
-        };
+            when: None, or_anybody: false };
         let hits = |faults: Vec<Timed>| {
             let mut world = World::quiet(faults, seed);
             world.run(Duration::from_secs(4));
@@ -192,6 +194,7 @@ fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
         lasts: Duration::from_millis(50),
         fault: Fault::crash(Selector::Holder),
         when: None,
+        or_anybody: false,
     };
     let mut world = World::quiet(vec![fault], 1);
     world.run(Duration::from_secs(5));
@@ -202,6 +205,25 @@ fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
     assert_eq!(evidence.what, "crash: not injected: no client host holds a lock");
     // It came at 100 ms and had three seconds.
     assert_eq!(world.last_record, 3_100_000_000);
+}
+
+#[test]
+fn a_planned_fault_that_finds_no_leader_hits_anybody_if_the_plan_could_have_drawn_that() {
+    let lives = |plan: Plan| {
+        let schedule = plan.schedule(Seed(1), Duration::from_secs(10));
+        let aimed = |timed: &&Timed| timed.fault != timed.fault.at_anybody();
+        let fault = Timed { at: Duration::ZERO, ..schedule.faults().iter().find(aimed).unwrap().clone() };
+        let mut world = World::leaderless(vec![fault], 1);
+        world.run(Duration::from_secs(10));
+        let proven = |order: &Order| matches!(order, Order::Evidence(evidence) if evidence.proven);
+        world.records.iter().filter(|order| proven(order)).count()
+    };
+    let pauses = |pause| Plan { kinds: vec![Kind::Pause], pause, ..Plan::default() };
+    let cuts = |grudges| Plan { kinds: vec![Kind::Partition], grudges, ..Plan::default() };
+    assert_eq!(lives(pauses(vec![Selector::One, Selector::Primary])), 2);
+    assert_eq!(lives(pauses(vec![Selector::Primary])), 0);
+    assert_eq!(lives(cuts(vec![Grudge::IsolateOne, Grudge::PrimaryAlone])), 2);
+    assert_eq!(lives(cuts(vec![Grudge::PrimaryAlone])), 0);
 }
 
 #[test]

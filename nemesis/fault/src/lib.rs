@@ -70,6 +70,14 @@ impl Fault {
         Fault::Links { grudge, clients: Sides::Stay, harm }
     }
 
+    /// The same harm, done to any one node or to all its links.
+    pub fn at_anybody(&self) -> Fault {
+        match *self {
+            Fault::Links { clients, harm, .. } => Fault::Links { grudge: Grudge::IsolateOne, clients, harm },
+            Fault::Hosts { harm, .. } => Fault::Hosts { who: Selector::One, harm },
+        }
+    }
+
     /// What kind of fault it is.
     pub fn kind(&self) -> Kind {
         match self {

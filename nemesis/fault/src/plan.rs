@@ -129,7 +129,8 @@ impl Plan {
             let begins = Duration::from_nanos((interval.as_nanos() as u64).saturating_mul(slot));
             // A tenth of the slot stays free ahead of the fault, so that the target is seen
             // working before the first fault and, without overlap, between any two.
-            Timed { number: slot + 1, at: begins + (interval - latest) + starts, lasts, fault, when: None }
+            let (at, or_anybody) = (begins + (interval - latest) + starts, self.may_hit_anybody(&fault));
+            Timed { number: slot + 1, at, lasts, fault, when: None, or_anybody }
         });
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }
@@ -145,6 +146,14 @@ impl Plan {
             Kind::Crash => &self.crash,
             Kind::Pause => &self.pause,
             _ => &self.who,
+        }
+    }
+
+    /// Whether a fault depends on who leads, and the plan has one of its kind that hits any one node as well.
+    fn may_hit_anybody(&self, fault: &Fault) -> bool {
+        match fault {
+            Fault::Links { grudge, .. } => grudge.needs_primary() && self.grudges.contains(&Grudge::IsolateOne),
+            Fault::Hosts { who, harm } => who.needs_primary() && self.victims(harm.kind()).contains(&Selector::One),
         }
     }
 

@@ -19,6 +19,9 @@ pub struct Timed {
     pub fault: Fault,
     /// What it waits for first.
     pub when: Option<Trigger>,
+    /// Whether it is aimed [at anybody](Fault::at_anybody) rather than given up, if it has waited in vain for a node
+    /// to lead. So it is where a plan has drawn the aim, and could have drawn that one just as well.
+    pub or_anybody: bool,
 }
 
 impl Timed {

@@ -152,6 +152,7 @@ mod tests {
             lasts: Duration::from_millis(100),
             fault: Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::PowerLoss { torn: true } },
             when,
+            or_anybody: false,
         };
         let after = |number| Some(Trigger::Faults { numbers: [number].into(), turn: Turn::Ends });
         let operations = Some(Trigger::Operations(5));

@@ -82,6 +82,11 @@ impl World {
         World { quiet: true, ..World::new(faults, seed, None) }
     }
 
+    /// One in which no node ever leads.
+    pub(crate) fn leaderless(faults: Vec<Timed>, seed: u64) -> World {
+        World { leads: vec![None; 5], ..World::quiet(faults, seed) }
+    }
+
     pub(crate) fn heal_first(&mut self, first: usize) {
         let (nodes, clients, schedule) = (self.nodes.clone(), self.clients.clone(), self.faults.clone());
         let (seed, heal_first) = (self.seed, Some(first));
