@@ -7,7 +7,8 @@
 #
 #   duress hunt examples/two-generals.yaml --set target.acknowledgements=10
 #
-# Only a line that loses nothing ends it: --set faults=none
+# Only a line that loses nothing ends it, if they wait longer than a busy machine keeps them: --set faults=none
+# --set target.patience=2s --set target.attempt_timeout=5s
 
 target:
   kind: two-generals

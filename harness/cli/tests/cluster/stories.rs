@@ -272,7 +272,9 @@ fn silence_is_no_proof_of_death() {
 #[test]
 fn one_of_two_generals_attacks_alone() {
     story(&["examples/two-generals.yaml"], 1, &["INVALID", "Two decisions", "It assumes that no message is lost"]);
-    story(&["examples/two-generals.yaml", "--set", "faults=none", "--time", "3s"], 0, &["VALID"]);
+    // A message that is late is as good as lost, and a busy machine keeps a process waiting for tenths of a second.
+    let patient = ["--set", "target.patience=2s", "--set", "target.attempt_timeout=5s", "--time", "3s"];
+    story(&[&["examples/two-generals.yaml", "--set", "faults=none"], &patient[..]].concat(), 0, &["VALID"]);
 }
 
 #[test]
