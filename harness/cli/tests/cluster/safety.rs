@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use duress_fault::Kind;
 use duress_seed::Seed;
@@ -17,8 +17,8 @@ const RUNS: u64 = 100;
 const AT_A_TIME: u64 = 4;
 /// How many faults each has.
 const FAULTS: u64 = 4;
-/// A run is killed before it has lasted so long.
-const LATEST: Duration = Duration::from_millis(1600);
+/// A run is killed within so long of its start, or of its first fault.
+const LATEST: Duration = Duration::from_millis(1000);
 
 /// Four kinds of faults that come soon and stay long: every kind has its turns.
 fn faults(kinds: &[Kind], seed: Seed, run: u64) -> Vec<Kind> {
@@ -42,21 +42,27 @@ fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     command.env("TMPDIR", directory.join("temporary"));
     let mut child = start(command.stdout(Stdio::null()).stderr(Stdio::null()));
     let moment = seed.decide(&[run, 2]).between(Duration::ZERO, LATEST);
-    let started = Instant::now();
-    std::thread::sleep(moment.saturating_sub(started.elapsed()));
-    kill(child.0.id(), Signal::SIGKILL);
+    let latest = out.join("paxos-register/latest");
+    let history = || std::fs::read_to_string(latest.join("history.jsonl"));
+    let hurt = |history: String| history.contains("\"evidence\"");
+    // On a busy machine the start alone takes seconds, so only every third run is killed by the clock alone.
+    if !run.is_multiple_of(3) {
+        let begun = || history().is_ok_and(hurt) || child.0.try_wait().unwrap().is_some();
+        eventually(Duration::from_secs(120), begun, |begun| *begun);
+    }
+    std::thread::sleep(moment);
+    child.0.kill().unwrap();
     reap(&mut child, Duration::from_secs(5));
     eventually(Duration::from_secs(10), || marked(&mark), Vec::is_empty);
 
     // What it left can be read, and is judged for what it is: cut short.
-    let latest = out.join("paxos-register/latest");
-    let Ok(history) = std::fs::read_to_string(latest.join("history.jsonl")) else { return false };
+    let Ok(history) = history() else { return false };
     let check = finish(duress(&["check", latest.to_str().unwrap()]), Duration::from_secs(60));
     let said = format!("{}{}", String::from_utf8_lossy(&check.stdout), String::from_utf8_lossy(&check.stderr));
     // A disk that lies about its syncs may have made a cluster lose data by then.
     let broken = kinds.contains(&Kind::SyncLies) && check.status.code() == Some(1);
     assert!(check.status.code() == Some(2) || broken, "{kinds:?}, killed after {moment:?}: {said}");
-    history.contains("\"evidence\"")
+    hurt(history)
 }
 
 /// Control groups of ours.
@@ -118,23 +124,6 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     command.arg("--out").arg(out.path().join("next"));
     let output = finish(command, Duration::from_secs(60));
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
-}
-
-/// A process and all that it started, each with the time of its start: numbers are given anew.
-fn family(pid: u32) -> Vec<(u32, String)> {
-    let Some(started) = started(pid) else { return Vec::new() };
-    let mut found = vec![(pid, started)];
-    for task in std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten() {
-        let children = std::fs::read_to_string(task.path().join("children")).unwrap_or_default();
-        found.extend(children.split_whitespace().filter_map(|child| child.parse().ok()).flat_map(family));
-    }
-    found
-}
-
-fn started(pid: u32) -> Option<String> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Behind the name, which may be anything.
-    stat.rsplit_once(')')?.1.split_whitespace().nth(19).map(String::from)
 }
 
 #[test]
