@@ -2,11 +2,15 @@
 //! break a promise.
 
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use nix::sys::ptrace;
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
+
 use super::stories::story;
-use super::support::{can_run, duress, finish, one_at_a_time};
+use super::support::{beside_others, can_run, duress, eventually, family, finish, one_at_a_time, reap, start};
 
 /// Every kind, on both directions of one link.
 const KINDS: &[(&str, &str)] = &[
@@ -89,4 +93,53 @@ fn read_capture(path: &Path) {
     ] {
         assert!(comments.lines().any(|comment| comment.contains(wanted)), "no comment says {wanted:?}");
     }
+}
+
+/// Keeps the thread that carries a run's frames from the processor for so long, as a busy machine may.
+fn hold_up_the_fabric(run: u32, time: Duration) {
+    let threads = |(pid, _)| std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let is_fabric = |thread: &std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.trim() == "fabric")
+    };
+    let fabric = family(run).into_iter().flat_map(threads).find(is_fabric).expect("a thread of that name");
+    let fabric = Pid::from_raw(fabric.file_name().to_str().unwrap().parse().unwrap());
+    ptrace::seize(fabric, ptrace::Options::empty()).unwrap();
+    ptrace::interrupt(fabric).unwrap();
+    waitpid(fabric, Some(WaitPidFlag::__WALL)).unwrap();
+    std::thread::sleep(time);
+    ptrace::detach(fabric, None).unwrap();
+}
+
+/// Runs a fault whose heal is measured while no frame passes.
+fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
+    let out = tempfile::tempdir().unwrap();
+    let faults = format!("faults=[{{at: 0s, lasts: 700ms, {fault}}}]");
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "5s", "--set", &faults]);
+    let mut run = start(command.arg("--out").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
+    let evidence = || {
+        let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl"));
+        let history = history.unwrap_or_default();
+        history.lines().filter(|line| line.contains("\"evidence\"")).map(String::from).collect::<Vec<_>>()
+    };
+    eventually(Duration::from_secs(60), evidence, |evidence| !evidence.is_empty());
+    hold_up_the_fabric(run.0.id(), held_up);
+    let status = reap(&mut run, Duration::from_secs(120));
+    assert_eq!(status.code(), Some(0), "{:#?}", evidence());
+}
+
+#[test]
+fn probes_that_are_late_are_not_taken_for_lost() {
+    let _others = beside_others();
+    if !can_run() {
+        return;
+    }
+    healed_on_a_busy_machine("partition: {links: [[n1, n2]]}", Duration::from_millis(1300));
+    healed_on_a_busy_machine("new-address: n1", Duration::from_secs(2));
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_seen_to_move() {
+    let cut = "{at: 0s, lasts: 3s, partition: {links: [[n1, n2], [n1, n3], [n1, c1], [n1, c2]]}}";
+    let faults = format!("faults=[{cut}, {{at: 500ms, lasts: 500ms, new-address: n1}}]");
+    story(&["--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults], 0, &["VALID", "2 faults proven"]);
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use duress_fault::{HostHarm, Resolved};
 use duress_history::{Host, Stage};
 
+use super::links::ATTEMPTS;
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 
@@ -45,26 +46,32 @@ impl Nemesis {
         if stage == Stage::End {
             for host in &in_force.resolved.hosts {
                 if let Some((old, new)) = force.moved.get(host).copied() {
-                    let (nemesis, host) = (self.clone(), host.clone());
-                    found.claim(blocking(move || nemesis.seen_at(&host, old, new)).await??);
+                    let (nemesis, witness, host) = (self.clone(), self.witness(host, force), host.clone());
+                    found.claim(blocking(move || nemesis.seen_at(&host, &witness, old, new)).await??);
                 }
             }
         }
         Ok(found)
     }
 
-    /// Whether another host finds this one at its new address and not at the old one. One that is
-    /// cut off from it finds it at neither, so all of them are asked.
-    fn seen_at(&self, host: &Host, old: Ipv4Addr, new: Ipv4Addr) -> Result<(String, bool), RunError> {
+    /// Who can tell where a host is: another, over links that nothing harms. If other faults hide it
+    /// from all, its own word must do.
+    fn witness(&self, host: &Host, force: &super::Force) -> Host {
+        let mut others = self.cluster.node_names.iter().chain(&self.cluster.client_names);
+        others.find(|other| *other != host && force.links.is_open_between(host, other)).unwrap_or(host).clone()
+    }
+
+    /// Whether the witness finds a host at its new address and not at the old one.
+    fn seen_at(&self, host: &Host, witness: &Host, old: Ipv4Addr, new: Ipv4Addr) -> Result<(String, bool), RunError> {
         let site = &self.cluster.site;
-        let others = self.cluster.node_names.iter().chain(&self.cluster.client_names);
-        for other in others.filter(|other| *other != host) {
-            if site.answers(other, new, SILENCE)? {
-                let gone = !site.answers(other, old, SILENCE)?;
+        for silence in ATTEMPTS.map(|longer| SILENCE + longer) {
+            if site.answers(witness, new, silence)? {
+                let gone = !site.answers(witness, old, silence)?;
                 let still = if gone { "is silent" } else { "answers still" };
-                return Ok((format!("{host} answers {other} at {new}, and {old} {still}"), gone));
+                let whom = if witness == host { "itself (other faults hide it from all)" } else { witness };
+                return Ok((format!("{host} answers {whom} at {new}, and {old} {still}"), gone));
             }
         }
-        Ok((format!("nobody finds {host} at {new}"), false))
+        Ok((format!("{witness} doesn't find {host} at {new}"), false))
     }
 }

@@ -14,15 +14,16 @@ use std::time::Duration;
 
 use duress_backend::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
 use duress_fault::{LinkHarm, Resolved};
-use duress_history::Stage;
+use duress_history::{Host, Stage};
 
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 use evidence::{SILENCE, harmed, is_hidden, judge, passes_probes, quickest, rule_of, shots, slowest};
 
-/// How often a measurement that contradicts the claim is repeated before it is believed: on a
-/// busy machine a probe may be late.
-const ATTEMPTS: usize = 4;
+/// A measurement that contradicts the claim is repeated before it is believed, and each attempt waits
+/// so much longer than the first: on a busy machine a probe may be late, and the next one too.
+pub(super) const ATTEMPTS: [Duration; 4] =
+    [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
 /// So many links get volleys or connections; of more, as many evenly spread ones.
 const LOOKED_AT: usize = 24;
 
@@ -39,6 +40,11 @@ impl Force {
     fn rule(&self, link: &Link) -> Rule {
         let harms = self.harms.get(link).into_iter().flatten();
         harms.map(rule_of).fold(Rule::OPEN, Rule::and)
+    }
+
+    /// Whether nothing harms the way between two hosts, there or back.
+    pub(super) fn is_open_between(&self, a: &Host, b: &Host) -> bool {
+        [(a, b), (b, a)].into_iter().all(|(from, to)| self.rule(&(from.clone(), to.clone())).is_open())
     }
 
     fn rules(&self) -> BTreeMap<Link, Rule> {
@@ -129,10 +135,10 @@ impl Nemesis {
         force: &super::Force,
     ) -> Result<Vec<String>, RunError> {
         let links = open_links(resolved, &force.links);
-        let shots = vec![Shots { count: 10, size: 1400, every: Duration::ZERO, wait: SILENCE }];
         let mut wrong = Vec::new();
-        for _ in 0..ATTEMPTS {
-            let volleys = self.fire(links.clone(), shots.clone()).await?;
+        for longer in ATTEMPTS {
+            let shots = Shots { count: 10, size: 1400, every: Duration::ZERO, wait: SILENCE + longer };
+            let volleys = self.fire(links.clone(), vec![shots]).await?;
             let harmed = |v: &Volley| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
             wrong = links
                 .iter()
@@ -254,12 +260,12 @@ impl Nemesis {
         let links = spread(seen);
         let rules: Vec<Rule> = links.iter().map(|link| force.rule(link)).collect();
         let patience = rules.iter().map(slowest).max().unwrap_or_default();
-        let shots = shots(&harm, links.len(), patience);
-        if shots.is_empty() {
-            return Ok(false);
-        }
         let mut wrong = String::new();
-        for _ in 0..ATTEMPTS {
+        for longer in ATTEMPTS {
+            let shots = shots(&harm, links.len(), patience + longer);
+            if shots.is_empty() {
+                return Ok(false);
+            }
             let volleys = self.fire(links.clone(), shots.clone()).await?;
             let (good, words, figures) = judge(&harm, &rules, &shots, &volleys);
             found.figures.extend(figures.into_iter().map(|(name, figure)| (name.into(), figure)));
@@ -297,9 +303,9 @@ impl Nemesis {
     async fn probe(self: &Arc<Self>, force: &Force) -> Result<LinksMeasured, RunError> {
         let mut measured = LinksMeasured::default();
         let rules = Arc::new(force.rules());
-        for _ in 0..ATTEMPTS {
+        for longer in ATTEMPTS {
             let (nemesis, rules) = (self.clone(), rules.clone());
-            measured = blocking(move || nemesis.probe_links(&rules)).await??;
+            measured = blocking(move || nemesis.probe_links(&rules, SILENCE + longer)).await??;
             if measured.wrong.is_empty() {
                 break;
             }
@@ -307,10 +313,10 @@ impl Nemesis {
         Ok(measured)
     }
 
-    fn probe_links(&self, rules: &BTreeMap<Link, Rule>) -> Result<LinksMeasured, RunError> {
+    fn probe_links(&self, rules: &BTreeMap<Link, Rule>, silence: Duration) -> Result<LinksMeasured, RunError> {
         let longest = rules.values().map(slowest).max().unwrap_or_default();
         let mut measured = LinksMeasured::default();
-        for Probed { link, latency } in self.links()?.probe(SILENCE + longest)? {
+        for Probed { link, latency } in self.links()?.probe(silence + longest)? {
             let reached = latency.is_some();
             *(if reached { &mut measured.arrived } else { &mut measured.silent }) += 1;
             let rule = rules.get(&link).copied().unwrap_or(Rule::OPEN);
