@@ -95,6 +95,10 @@ impl Conductor {
     /// A node has no process any more, by no fault of the schedule. It stays down until the operator
     /// comes by.
     pub fn left(&mut self, node: usize, how: Departure, now: u64) -> Vec<Order> {
+        // A fault has started it on a disk that is still broken: that is the same absence.
+        if matches!(how, Departure::Halt(_)) && self.is_halted(node) && !self.in_force.is_empty() {
+            return Vec::new();
+        }
         let mut orders = self.runs(node, Err("it ended again".into()));
         let (fault, kind) = (self.unscheduled.next(), how.kind());
         self.unscheduled.down_by[node] = Some((fault, kind));

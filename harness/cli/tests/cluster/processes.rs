@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::kinds::can_break_disks;
 use super::support::*;
 
 /// A run of three nodes under these faults, which must be valid: its history.
@@ -69,4 +70,35 @@ fn a_node_that_dies_of_want_of_memory_is_the_fault_s_victim_and_comes_back() {
         }
     }
     panic!("no node wanted more memory in six runs");
+}
+
+#[test]
+fn one_fault_does_not_spoil_the_proof_of_another() {
+    let _others = beside_others();
+    if !can_run() || !can_break_disks() {
+        return;
+    }
+    // The probe of the slow disk's heal writes to the file that shows the power loss. The loop starts a node that can't read.
+    valid(
+        "2s",
+        "50",
+        "{at: 0s, lasts: 800ms, slow-disk: {who: n1, by: 5ms}},
+         {at: 200ms, lasts: 1200ms, power-loss: n1},
+         {at: 0s, lasts: 1800ms, read-error: n2},
+         {at: 200ms, lasts: 1400ms, crash-loop: {who: n2, every: 200ms}}",
+    );
+    // Nothing gets through before the link is cut again.
+    valid(
+        "2s",
+        "50",
+        "{at: 0s, lasts: 2s, delay: {links: [[n1, n2]], by: 200ms}},
+         {at: 200ms, lasts: 1s, flap: {links: [[n1, n2]], every: 200ms}}",
+    );
+    // No connection can be made without a way back.
+    valid(
+        "4s",
+        "50",
+        "{at: 0s, lasts: 4s, partition: {links: [[n3, n2]], one_way: true}},
+         {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3]], one_way: true}}",
+    );
 }

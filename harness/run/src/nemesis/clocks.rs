@@ -158,10 +158,11 @@ impl Nemesis {
 
 impl Nemesis {
     /// Watches a host's process until `enough` has been seen. If it ends meanwhile, the next one is
-    /// watched, if there is one in time.
+    /// watched, if there is one in time; one whose program is still being loaded is tried again.
     async fn watched(&self, host: &Host, enough: &[Enough]) -> Result<Option<Watch>, String> {
         let deadline = Instant::now() + WATCHED;
         loop {
+            let last = Instant::now() >= deadline;
             if let Some(process) = self.cluster.process_id(host) {
                 let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
                 let watch = move || cluster.site.clocks()?.watch(&name, process, WATCHED, &enough);
@@ -169,14 +170,15 @@ impl Nemesis {
                     Ok(Ok(seen)) => return Ok(Some(seen)),
                     Ok(Err(e)) => {
                         let ended = e.kind == ErrorKind::Gone || self.cluster.process_id(host) != Some(process);
-                        if !ended && self.cluster.process_state(host) != ProcessState::Gone {
+                        let lives = !ended && self.cluster.process_state(host) != ProcessState::Gone;
+                        if lives && last {
                             return Err(e.to_string());
                         }
                     }
                     Err(e) => return Err(e.to_string()),
                 }
             }
-            if Instant::now() >= deadline {
+            if last {
                 return Ok(None);
             }
             tokio::time::sleep(AGAIN).await;

@@ -1,7 +1,7 @@
 //! Faults of disks: what is wrong with the file systems under the nodes' data directories, and what
 //! system calls show of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub(super) struct Force {
     flips: BTreeMap<(u64, Host), Flip>,
     /// What each fault's power loss took.
     losses: BTreeMap<(u64, Host), Loss>,
+    /// The power losses that have switched a machine off: what they took shows only when it is back.
+    off: BTreeSet<(u64, Host)>,
     /// What was synced right before the latest power loss.
     planted: BTreeMap<Host, Vec<u8>>,
     /// What had happened on a disk before a fault.
@@ -85,6 +87,9 @@ impl Nemesis {
                     let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
                     let loss = blocking(move || disk.power_loss(torn.then_some(seed))).await??;
                     force.disks.losses.insert((number, host.clone()), loss);
+                    if self.disk(host)?.is_off() {
+                        force.disks.off.insert((number, host.clone()));
+                    }
                 }
             }
             HostHarm::Disk(harm) => {
@@ -176,12 +181,14 @@ impl Nemesis {
         };
         for host in &in_force.resolved.hosts {
             let key = (in_force.number, host.clone());
-            let claim = match (harm, stage) {
-                (HostHarm::PowerLoss { .. }, Stage::Start) if self.disk(host)?.is_off() => {
-                    Ok(format!("{host}: its machine is off"))
+            let was_off = force.disks.off.contains(&key);
+            let claim = match (harm, stage, was_off) {
+                (HostHarm::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: its machine is off")),
+                // As soon as it can be seen, and only then: the probes of other faults write over it.
+                (HostHarm::PowerLoss { .. }, Stage::Start, false) | (HostHarm::PowerLoss { .. }, Stage::End, true) => {
+                    self.measure_loss(&key, force).await?
                 }
-                (HostHarm::PowerLoss { .. }, _) => self.measure_loss(&key, force).await?,
-                (HostHarm::Disk(DiskHarm::BitFlip), Stage::Start) => self.measure_flip(&key, force).await?,
+                (HostHarm::Disk(DiskHarm::BitFlip), Stage::Start, _) => self.measure_flip(&key, force).await?,
                 _ => self.probe_disk(host, force, healed).await?,
             };
             match claim {

@@ -72,11 +72,7 @@ impl Nemesis {
         real: bool,
     ) -> Result<(), RunError> {
         if harm == LinkHarm::Reset {
-            let usable = |link: &&Link| {
-                let rule = force.links.rule(link);
-                !rule.reset && !is_hidden(&harm, &rule)
-            };
-            let links = spread(resolved.links.iter().filter(usable).collect());
+            let links = connectable(resolved, &force.links);
             let connections = self.connect(links).await?.into_iter().flatten().collect();
             *force.links.connections.lock().unwrap_or_else(PoisonError::into_inner) = connections;
         }
@@ -193,7 +189,7 @@ impl Nemesis {
                 match harm {
                     LinkHarm::Cut => {}
                     LinkHarm::Reset => {
-                        let made = self.connect(open_links(resolved, &force.links)).await?;
+                        let made = self.connect(connectable(resolved, &force.links)).await?;
                         found
                             .wrong
                             .extend(made.into_iter().filter_map(|made| {
@@ -339,6 +335,11 @@ impl Nemesis {
 /// Links of a fault that nothing harms at the moment, at most [`LOOKED_AT`] of them.
 fn open_links(resolved: &Resolved, force: &Force) -> Vec<Link> {
     spread(resolved.links.iter().filter(|link| force.rule(link).is_open()).collect())
+}
+
+/// Likewise, but the way back is open too: a connection needs both.
+fn connectable(resolved: &Resolved, force: &Force) -> Vec<Link> {
+    spread(resolved.links.iter().filter(|(from, to)| force.is_open_between(from, to)).collect())
 }
 
 /// At most [`LOOKED_AT`] of these links, evenly spread.

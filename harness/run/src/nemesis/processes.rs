@@ -462,7 +462,9 @@ impl Nemesis {
         let ended = force.ended.get(host).copied().unwrap_or_default().lives;
         found.figure("lives", host, ended as f64);
         let (again, well) = self.measure_return(host, force).await;
-        (format!("{host} was killed and seen gone {}; {again}", times(ended)), well && ended >= 2)
+        // One that its disk keeps from starting has no more lives to end.
+        let enough = if self.is_halted(host) { 1 } else { 2 };
+        (format!("{host} was killed and seen gone {}; {again}", times(ended)), well && ended >= enough)
     }
 
     /// What a node may have, by the kernel, against what is claimed.
@@ -505,15 +507,23 @@ impl Nemesis {
         if limit != claimed || resource != Resource::Descriptors || spare > MAX_SPARE.into() {
             return (claim, limit == claimed);
         }
-        let Some(process) = self.cluster.process(host) else { return (claim, false) };
-        let knocked = blocking(move || Ok(process.knock(spare as u32 + KNOCKS)?)).await;
-        match knocked.and_then(|knocked| knocked) {
-            Ok(Knocked { tried, waiting }) => {
-                found.figure("connections_waiting", host, f64::from(waiting));
-                (format!("{claim}; of {tried} connections to it {waiting} were not taken in"), waiting > 0)
+        let mut knocked = Knocked { tried: 0, waiting: 0 };
+        for _ in 0..ATTEMPTS {
+            let Some(process) = self.cluster.process(host) else { return (claim, false) };
+            // It may have closed some since it was limited, and may do so again.
+            let room = limit.saturating_sub(self.limit_of(host, resource).1.unwrap_or(used));
+            let often = room.clamp(spare, MAX_SPARE.into()) as u32 + KNOCKS;
+            knocked = match blocking(move || Ok(process.knock(often)?)).await.and_then(|knocked| knocked) {
+                Ok(knocked) => knocked,
+                Err(e) => return (format!("{claim}; {e}"), false),
+            };
+            if knocked.waiting > 0 {
+                break;
             }
-            Err(e) => (format!("{claim}; {e}"), false),
         }
+        let Knocked { tried, waiting } = knocked;
+        found.figure("connections_waiting", host, f64::from(waiting));
+        (format!("{claim}; of {tried} connections to it {waiting} were not taken in"), waiting > 0)
     }
 
     fn limit_of(&self, host: &Host, resource: Resource) -> (Option<u64>, Option<u64>) {

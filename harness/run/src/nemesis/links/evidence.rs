@@ -83,6 +83,8 @@ pub(super) fn quickest(rule: &Rule) -> Duration {
 pub(super) fn is_hidden(harm: &LinkHarm, rule: &Rule) -> bool {
     let other = |is_own: bool, is_there: bool| is_there && !is_own;
     rule.drop
+        // What is on its way when the link is cut again is dropped.
+        || matches!(harm, LinkHarm::Flap { every } if 2 * slowest(rule) > *every)
         || other(matches!(harm, LinkHarm::Flap { .. }), rule.flap.is_some())
         || other(matches!(harm, LinkHarm::Bandwidth { .. }), rule.rate.is_some())
         || other(matches!(harm, LinkHarm::BlackHole { .. }), rule.black_hole.is_some_and(|largest| largest < 1500))
