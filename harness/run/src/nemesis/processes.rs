@@ -462,8 +462,9 @@ impl Nemesis {
         let ended = force.ended.get(host).copied().unwrap_or_default().lives;
         found.figure("lives", host, ended as f64);
         let (again, well) = self.measure_return(host, force).await;
-        // One that its disk keeps from starting has no more lives to end.
-        let enough = if self.is_halted(host) { 1 } else { 2 };
+        // One that its disk has kept from starting had no more lives to end.
+        let halted = self.cluster.node_index(host).is_some_and(|node| self.cluster.conducting.lock().is_halted(node));
+        let enough = if halted { 1 } else { 2 };
         (format!("{host} was killed and seen gone {}; {again}", times(ended)), well && ended >= enough)
     }
 
