@@ -32,6 +32,8 @@ pub struct Conductor {
 struct Planned {
     timed: Timed,
     fate: Fate,
+    /// Why there was nobody to hit when it last looked.
+    in_vain: Option<Unresolvable>,
 }
 
 /// How far a fault of the schedule has come.
@@ -129,7 +131,10 @@ impl Conductor {
         let Course { nodes, clients, schedule, seed, heal_first, .. } = course;
         Conductor {
             lookout: Lookout::over(schedule),
-            planned: schedule.iter().map(|timed| Planned { timed: timed.clone(), fate: Fate::Waits }).collect(),
+            planned: schedule
+                .iter()
+                .map(|timed| Planned { timed: timed.clone(), fate: Fate::Waits, in_vain: None })
+                .collect(),
             unscheduled: Unscheduled::new(nodes.len()),
             nodes: nodes.clone(),
             clients: clients.clone(),
@@ -183,7 +188,7 @@ impl Conductor {
 
     /// A fault is to be injected so long after this moment, or as soon after as there is whom to hit.
     fn comes(&mut self, place: usize, since: u64) -> Option<Order> {
-        let Planned { timed, fate } = &mut self.planned[place];
+        let Planned { timed, fate, .. } = &mut self.planned[place];
         if *fate != Fate::Waits {
             return None;
         }
@@ -237,6 +242,7 @@ impl Conductor {
             }
             // A primary or a holder may be there in a moment.
             Err(why) if why.may_pass() && now < until => {
+                self.planned[place].in_vain = Some(why);
                 vec![Order::Wait { at: now.saturating_add(nanos(AGAIN)), wake: Wake::Comes { number } }]
             }
             Err(why) => self.give_up(place, &why.to_string(), now),
@@ -259,7 +265,7 @@ impl Conductor {
 
     /// A fault that can't be injected is on record as not proven.
     fn give_up(&mut self, place: usize, why: &str, now: u64) -> Vec<Order> {
-        let Planned { timed, fate } = &mut self.planned[place];
+        let Planned { timed, fate, .. } = &mut self.planned[place];
         *fate = Fate::GivenUp;
         let (fault, kind) = (timed.number, timed.fault.kind().name());
         let what = format!("{kind}: not injected: {why}");
@@ -333,7 +339,7 @@ impl Conductor {
     pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<Order> {
         let timed = Timed { number, at: Duration::ZERO, lasts, fault, when: None, or_anybody: false };
         let fate = Fate::Comes { until: now.saturating_add(nanos(PATIENCE)) };
-        self.planned.push(Planned { timed, fate });
+        self.planned.push(Planned { timed, fate, in_vain: None });
         vec![Order::Look { number }]
     }
 
@@ -399,7 +405,8 @@ impl Conductor {
     }
 
     /// The main phase is over: nothing is injected any more, and faults that still wait are on
-    /// record as not injected. Those that belong to times that the run never reached are not.
+    /// record as not injected. Those that belong to times that the run never reached are not, nor are those
+    /// whose aim a plan had merely drawn: it is as if that plan had ended a fault sooner.
     /// With `hold`, the nodes that are not healed first are kept away: before anything is
     /// [healed](Self::heal_all), so that they are never there in between.
     pub fn main_over(&mut self, hold: bool, now: u64) -> Vec<Order> {
@@ -408,12 +415,12 @@ impl Conductor {
         }
         let mut orders = Vec::new();
         for place in 0..self.planned.len() {
-            let Planned { timed, fate } = &self.planned[place];
-            let Some(trigger) = &timed.when else { continue };
-            let why = match fate {
-                Fate::Waits => format!("it waited in vain for its trigger ({trigger})"),
-                Fate::Comes { .. } => "the main phase was over before its time came".into(),
-                Fate::Applied | Fate::GivenUp => continue,
+            let Planned { timed, fate, in_vain } = &self.planned[place];
+            let why = match (fate, &timed.when, in_vain) {
+                (Fate::Waits, Some(trigger), _) => format!("it waited in vain for its trigger ({trigger})"),
+                (Fate::Comes { .. }, _, Some(why)) if !timed.or_anybody => why.to_string(),
+                (Fate::Comes { .. }, Some(_), _) => "the main phase was over before its time came".into(),
+                _ => continue,
             };
             orders.extend(self.give_up(place, &why, now));
         }

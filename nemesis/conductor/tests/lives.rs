@@ -196,15 +196,17 @@ fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
         when: None,
         or_anybody: false,
     };
-    let mut world = World::quiet(vec![fault], 1);
-    world.run(Duration::from_secs(5));
-    assert!(world.story.iter().all(|seen| *seen == Seen::MainOver));
-    let last = world.records.last().cloned();
-    assert_eq!(last, Some(Order::GaveUp { kind: "crash" }));
-    let Some(Order::Evidence(evidence)) = world.records.iter().rev().nth(1) else { panic!("{:?}", world.records) };
-    assert_eq!(evidence.what, "crash: not injected: no client host holds a lock");
-    // It came at 100 ms and had three seconds.
-    assert_eq!(world.last_record, 3_100_000_000);
+    // It comes at 100 ms and has three seconds, unless the main phase is over sooner.
+    for (main, given_up) in [(5, 3_100_000_000), (1, 1_000_000_000)] {
+        let mut world = World::quiet(vec![fault.clone()], 1);
+        world.run(Duration::from_secs(main));
+        assert!(world.story.iter().all(|seen| *seen == Seen::MainOver));
+        let last = world.records.last().cloned();
+        assert_eq!(last, Some(Order::GaveUp { kind: "crash" }));
+        let Some(Order::Evidence(evidence)) = world.records.iter().rev().nth(1) else { panic!("{:?}", world.records) };
+        assert_eq!(evidence.what, "crash: not injected: no client host holds a lock");
+        assert_eq!(world.last_record, given_up);
+    }
 }
 
 #[test]
