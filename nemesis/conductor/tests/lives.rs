@@ -196,8 +196,8 @@ fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
         when: None,
         or_anybody: false,
     };
-    // It comes at 100 ms and has three seconds, unless the main phase is over sooner.
-    for (main, given_up) in [(5, 3_100_000_000), (1, 1_000_000_000)] {
+    // It comes at 100 ms and has three seconds, unless the main phase is over sooner: here with its last look.
+    for (main, given_up) in [(5, 3_100_000_000), (1, 995_000_000)] {
         let mut world = World::quiet(vec![fault.clone()], 1);
         world.run(Duration::from_secs(main));
         assert!(world.story.iter().all(|seen| *seen == Seen::MainOver));
