@@ -402,7 +402,7 @@ fn stretched(repro: &Repro, stretch: u32) -> Scenario {
         let number = faults.len() as u64 + 1;
         renumbered.insert(timed.number, number);
         let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(Duration::from_millis(1)));
-        faults.push(Timed { number, at, lasts, fault, when: timed.when.clone(), or_anybody: false });
+        faults.push(Timed { when: timed.when.clone(), ..Timed::new(number, at, lasts, fault) });
     }
     for fault in &mut faults {
         if let Some(Trigger::Faults { numbers, .. }) = &mut fault.when {

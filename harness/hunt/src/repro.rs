@@ -8,7 +8,7 @@ use std::hash::Hasher;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use duress_fault::{Host, Part, Trigger, Turn};
+use duress_fault::{Host, Leeway, Part, Trigger, Turn};
 use duress_plug::{Plugs, duration};
 use duress_scenario::{Scenario, fault_to_yaml};
 use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed, Transport};
@@ -101,9 +101,16 @@ struct TimedRow {
     /// What it waits for first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     when: Option<TriggerRow>,
-    /// Whether it hits any node if none is known to lead.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    or_anybody: bool,
+    /// What may be changed of it if it finds nobody to hit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    leeway: Option<LeewayRow>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum LeewayRow {
+    Time,
+    TimeAndAim,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -472,7 +479,11 @@ fn write_timed(timed: &Timed) -> TimedRow {
         lasts: Span(timed.lasts),
         fault,
         when,
-        or_anybody: timed.or_anybody,
+        leeway: match timed.leeway {
+            Leeway::None => None,
+            Leeway::Time => Some(LeewayRow::Time),
+            Leeway::TimeAndAim => Some(LeewayRow::TimeAndAim),
+        },
     }
 }
 
@@ -529,6 +540,10 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Ch
         lasts: row.lasts.0,
         fault,
         when: row.when.as_ref().map(|when| reader.trigger(when)).transpose()?,
-        or_anybody: row.or_anybody,
+        leeway: match row.leeway {
+            None => Leeway::None,
+            Some(LeewayRow::Time) => Leeway::Time,
+            Some(LeewayRow::TimeAndAim) => Leeway::TimeAndAim,
+        },
     })
 }

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_fault::{
-    ClockChange, Clocks, DiskHarm, Effect, Fault, HostHarm, Kind, LinkHarm, Nanos, Plan, Selector, Share, Sides, Timed,
-    Trigger,
+    ClockChange, Clocks, DiskHarm, Effect, Fault, HostHarm, Kind, Leeway, LinkHarm, Nanos, Plan, Selector, Share,
+    Sides, Timed, Trigger,
 };
 use duress_scenario::{Faults, Heal, Scenario, Target};
 use duress_seed::{Decision, Seed};
@@ -340,7 +340,7 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         .map(|timed| Timed {
             at: round(timed.at),
             lasts: round(timed.lasts).max(ms(1)),
-            or_anybody: false,
+            leeway: Leeway::None,
             ..timed.clone()
         })
         .collect()
@@ -409,7 +409,7 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         let lasts = if kind == Kind::ClockRate { scenario.time } else { lasts };
         let latest = scenario.time.saturating_sub(lasts);
         let at = round(decide(6).between(Duration::ZERO, latest));
-        Some(Timed { number: EXTRA_NUMBERS + number, at, lasts, fault, when: None, or_anybody: false })
+        Some(Timed::new(EXTRA_NUMBERS + number, at, lasts, fault))
     });
     let mut faults: Vec<Timed> = faults.collect();
     // Two wrong rates may differ by more than each is wrong by.
@@ -447,7 +447,7 @@ fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
     let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(notice(target)) / 8));
     // Who is suspended has to wake up while still cut off.
     let lasts = if harm == HostHarm::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
-    Some(Timed { number: AMBUSH_NUMBER, at, lasts, fault: Fault::Hosts { who, harm }, when: None, or_anybody: false })
+    Some(Timed::new(AMBUSH_NUMBER, at, lasts, Fault::Hosts { who, harm }))
 }
 
 /// A clock's rate, wrong by as much as may be half the time.

@@ -1,6 +1,6 @@
 //! Drawn cases can be written down and read again, and rubbish is refused.
 
-use duress_fault::Kind;
+use duress_fault::{Kind, Leeway};
 use duress_hunt::{Case, Extras, Property, Repro, draw};
 use duress_plug::Plugs;
 use duress_scenario::{Options, Scenario};
@@ -66,7 +66,8 @@ fn what_is_drawn_is_read_again_as_it_was() {
             case.operations.skipped.insert((1, seed));
             if seed % 2 == 1 {
                 case.operations.without.insert("r7".into());
-                case.schedule.iter_mut().for_each(|timed| timed.or_anybody = true);
+                let leeways = [Leeway::Time, Leeway::TimeAndAim].into_iter().cycle();
+                case.schedule.iter_mut().zip(leeways).for_each(|(timed, leeway)| timed.leeway = leeway);
                 let disk = (("n1".into(), "n1".into()), vec![(5, 1), (5, 2), (1_000_000_007, 0)]);
                 let link = (("n2".into(), "c1".into()), vec![(seed, seed)]);
                 case.numbering = Numbering::Kept(Numbers::new(vec![link, disk]));

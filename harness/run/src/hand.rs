@@ -288,14 +288,7 @@ impl Hands {
 
     /// Whether this can be done here at all.
     fn can(&self, plan: &Plan, backend: &dyn Backend, fault: &Fault) -> Result<(), String> {
-        let timed = Timed {
-            number: 0,
-            at: Duration::ZERO,
-            lasts: Duration::ZERO,
-            fault: fault.clone(),
-            when: None,
-            or_anybody: false,
-        };
+        let timed = Timed::new(0, Duration::ZERO, Duration::ZERO, fault.clone());
         needs::check(backend, &plan.places, &[timed], false).map_err(|refusal| refusal.to_string())?;
         if let Fault::Links { .. } = fault {
             // Hosts know best.

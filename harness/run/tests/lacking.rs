@@ -60,14 +60,7 @@ fn schedule() -> Schedule {
         host(HostHarm::Disk(DiskHarm::Full)),
         host(HostHarm::PowerLoss { torn: false }),
     ];
-    let timed = |(number, fault)| Timed {
-        number: number as u64,
-        at: Duration::ZERO,
-        lasts: Duration::from_secs(1),
-        fault,
-        when: None,
-        or_anybody: false,
-    };
+    let timed = |(number, fault)| Timed::new(number as u64, Duration::ZERO, Duration::from_secs(1), fault);
     Schedule::new(faults.into_iter().enumerate().map(timed).collect())
 }
 

@@ -248,7 +248,7 @@ impl<'a> Script<'a, '_> {
         }
         let number = self.faults.len() as u64 + 1;
         let longest = lasts.duration(Duration::from_millis(1)..=LONGEST)?;
-        let timed = Timed { number, at: start.at, lasts: longest, fault, when: start.when, or_anybody: false };
+        let timed = Timed { when: start.when, ..Timed::new(number, start.at, longest, fault) };
         if !start.names.is_empty() {
             self.waits.push((number, start.names));
         }

@@ -16,7 +16,7 @@ const fn ms(milliseconds: u64) -> Duration {
 }
 
 fn timed(number: u64, at: u64, lasts: u64, who: Selector, harm: HostHarm) -> Timed {
-    Timed { number, at: ms(at), lasts: ms(lasts), fault: Fault::Hosts { who, harm }, when: None, or_anybody: false }
+    Timed::new(number, ms(at), ms(lasts), Fault::Hosts { who, harm })
 }
 
 fn run(seed: u64, nodes: usize, schedule: Vec<Timed>) -> (SimRun, Results) {

@@ -40,8 +40,7 @@ fn harm(grudge: Grudge, harm: LinkHarm) -> Fault {
 fn plan(seed: u64, transport: Transport, faults: Vec<Fault>) -> SimPlan {
     let mut plan = SimPlan::new(3, 3, Duration::from_secs(4), Seed(seed));
     plan.network.transport = transport;
-    let timed =
-        |(number, fault)| Timed { number, at: MILLIS(1000), lasts: MILLIS(1500), fault, when: None, or_anybody: false };
+    let timed = |(number, fault)| Timed::new(number, MILLIS(1000), MILLIS(1500), fault);
     plan.course.schedule = (1..).zip(faults).map(timed).collect();
     plan
 }

@@ -20,7 +20,7 @@ fn n1() -> Selector {
 }
 
 fn on(who: Selector, harm: HostHarm, at: Duration, lasts: Duration) -> Timed {
-    Timed { number: 1, at, lasts, fault: Fault::Hosts { who, harm }, when: None, or_anybody: false }
+    Timed::new(1, at, lasts, Fault::Hosts { who, harm })
 }
 
 /// A run of three Paxos nodes for two seconds under these faults, which must be valid.
@@ -68,7 +68,7 @@ fn a_crash_loop_ends_many_lives_and_the_cluster_stands_it() {
 fn a_crash_in_a_crash_loop_keeps_the_node_down() {
     let harm = HostHarm::CrashLoop { every: 10 * MS };
     let kill = Fault::Hosts { who: n1(), harm: HostHarm::Kill };
-    let kill = Timed { number: 2, at: 600 * MS, lasts: 200 * MS, fault: kill, when: None, or_anybody: false };
+    let kill = Timed::new(2, 600 * MS, 200 * MS, kill);
     let run = run(1, vec![on(n1(), harm, 500 * MS, 400 * MS), kill]);
     let lives = evidence(&run, 1, Stage::End).measured["lives_n1"];
     assert!((15.0..=25.0).contains(&lives), "half of the time it was down: {lives}");
@@ -99,7 +99,7 @@ fn without_descriptors_connections_go_on_and_none_is_made() {
     let links = (1..=3).flat_map(|a| (1..=3).map(move |b| (format!("n{a}").into(), format!("n{b}").into())));
     let grudge = Grudge::Links { links: links.filter(|(a, b)| a != b).collect(), one_way: false };
     let cut = Fault::Links { grudge, clients: Sides::Stay, harm: LinkHarm::Cut };
-    let cut = Timed { number: 2, at: from, lasts: 1500 * MS, fault: cut, when: None, or_anybody: false };
+    let cut = Timed::new(2, from, 1500 * MS, cut);
     let both = run(vec![none, cut.clone()]);
     let healed = from + cut.lasts + 200 * MS;
     assert_eq!(succeeded(&both, healed, to), 0, "nobody can connect");

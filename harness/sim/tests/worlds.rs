@@ -135,7 +135,7 @@ fn air_traffic_control(seed: u64, failover: Failover, nodes: usize) -> (SimRun, 
     }
     let fault = Fault::from(Grudge::Links { links, one_way: false });
     let (at, lasts) = (Duration::from_secs(1), Duration::from_secs(3));
-    plan.course.schedule = vec![Timed { number: 1, at, lasts, fault, when: None, or_anybody: false }];
+    plan.course.schedule = vec![Timed::new(1, at, lasts, fault)];
     let seed = Seed(seed).derive("target");
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(nodes as u16, seed) };
     run_registers(&mut world, &plan, &config, true)
@@ -172,13 +172,13 @@ fn what_was_acknowledged_survives_a_power_loss_of_all_nodes() {
     let options = Chosen::new(&set::Plug, &[("rate", 200.0.into())]);
     must_hold(60, |seed| {
         let mut plan = plan(seed, 3, 3);
-        let power = |number: u64, at: u64| Timed {
-            number,
-            at: Duration::from_millis(at),
-            lasts: Duration::from_millis(100),
-            fault: Fault::Hosts { who: Selector::All, harm: HostHarm::PowerLoss { torn: true } },
-            when: None,
-            or_anybody: false,
+        let power = |number: u64, at: u64| {
+            Timed::new(
+                number,
+                Duration::from_millis(at),
+                Duration::from_millis(100),
+                Fault::Hosts { who: Selector::All, harm: HostHarm::PowerLoss { torn: true } },
+            )
         };
         plan.course.schedule = vec![power(1, 700), power(2, 1900)];
         let run = world.run(&plan, &paxos_config(seed, 3), &mut *workload(&plan, &options));
@@ -195,13 +195,13 @@ fn a_power_loss_tears_records_and_a_start_finds_out() {
         let mut plan = plan(seed, 3, 2);
         plan.disk.sync.high = Duration::from_millis(20);
         plan.course.schedule = (0..6)
-            .map(|n| Timed {
-                number: n,
-                at: Duration::from_millis(300 * n + 100),
-                lasts: Duration::from_millis(50),
-                fault: Fault::Hosts { who: Selector::One, harm: HostHarm::PowerLoss { torn: true } },
-                when: None,
-                or_anybody: false,
+            .map(|n| {
+                Timed::new(
+                    n,
+                    Duration::from_millis(300 * n + 100),
+                    Duration::from_millis(50),
+                    Fault::Hosts { who: Selector::One, harm: HostHarm::PowerLoss { torn: true } },
+                )
             })
             .collect();
         let run = world.run(&plan, &paxos_config(seed, 3), &mut *registers(&plan, 400));
@@ -222,14 +222,8 @@ fn paused_holder(seed: u64, fencing: bool) -> (SimRun, Results) {
     let mut world = quorum_world();
     let mut plan = plan(seed, 3, 8);
     plan.course.fencing = fencing;
-    plan.course.schedule = vec![Timed {
-        number: 1,
-        at: Duration::from_secs(2),
-        lasts: Duration::from_secs(3),
-        fault: Fault::pause(Selector::Holder),
-        when: None,
-        or_anybody: false,
-    }];
+    plan.course.schedule =
+        vec![Timed::new(1, Duration::from_secs(2), Duration::from_secs(3), Fault::pause(Selector::Holder))];
     let work = Duration::from_millis(200);
     let options = Chosen::new(&lock::Plug, &[("fencing", fencing.into()), ("work", work.into())]);
     let run = world.run(&plan, &quorum_config(seed, 2, 2), &mut *workload(&plan, &options));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_fault::{Effect, Fault, Host, HostHarm, Lookout, Resolved, Timed, Turn, Unresolvable};
+use duress_fault::{Effect, Fault, Host, HostHarm, Leeway, Lookout, Resolved, Timed, Turn, Unresolvable};
 use duress_history::{Evidence, FaultEvent, Stage};
 use duress_seed::Seed;
 use smol_str::SmolStr;
@@ -41,8 +41,8 @@ struct Planned {
 enum Fate {
     /// Its trigger has not fired, or the main phase has not begun.
     Waits,
-    /// Its time is known; it is given up when nobody is there to hit until then.
-    Comes { until: u64 },
+    /// Its time is known; it is given up when nobody is there to hit from then until then.
+    Comes { at: u64, until: u64 },
     /// It was applied.
     Applied,
     /// It was given up.
@@ -193,7 +193,7 @@ impl Conductor {
             return None;
         }
         let at = since.saturating_add(nanos(timed.at));
-        *fate = Fate::Comes { until: at.saturating_add(nanos(timed.lasts.max(PATIENCE))) };
+        *fate = Fate::Comes { at, until: at.saturating_add(nanos(timed.lasts.max(PATIENCE))) };
         // After the main phase it is of use to know that its trigger had fired, but no more.
         self.main.then_some(Order::Wait { at, wake: Wake::Comes { number: timed.number } })
     }
@@ -216,7 +216,7 @@ impl Conductor {
     fn coming(&self, number: u64) -> Option<(usize, u64)> {
         let place = self.place(number)?;
         match self.planned[place].fate {
-            Fate::Comes { until } if self.main => Some((place, until)),
+            Fate::Comes { until, .. } if self.main => Some((place, until)),
             _ => None,
         }
     }
@@ -231,9 +231,12 @@ impl Conductor {
         let timed = &self.planned[place].timed;
         let resolve = |fault: &Fault| fault.resolve(&view, self.seed.derive("nemesis"), number);
         let resolved = match resolve(&timed.fault) {
-            Err(Unresolvable::NoPrimary) if timed.or_anybody && now >= until => resolve(&timed.fault.at_anybody()),
+            Err(Unresolvable::NoPrimary) if timed.leeway == Leeway::TimeAndAim && now >= until => {
+                resolve(&timed.fault.at_anybody())
+            }
             resolved => resolved,
         };
+        let waits_for_heal = timed.leeway != Leeway::None && resolved == Err(Unresolvable::NobodyLeft);
         match resolved {
             Ok(resolved) => {
                 let lasts = Some(nanos(timed.lasts));
@@ -241,7 +244,7 @@ impl Conductor {
                 vec![self.apply(number, resolved, lasts)]
             }
             // A primary or a holder may be there in a moment.
-            Err(why) if why.may_pass() && now < until => {
+            Err(why) if waits_for_heal || (why.may_pass() && now < until) => {
                 self.planned[place].in_vain = Some(why);
                 vec![Order::Wait { at: now.saturating_add(nanos(AGAIN)), wake: Wake::Comes { number } }]
             }
@@ -337,8 +340,8 @@ impl Conductor {
 
     /// A fault that the schedule did not have is to be injected now, and healed after `lasts`.
     pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<Order> {
-        let timed = Timed { number, at: Duration::ZERO, lasts, fault, when: None, or_anybody: false };
-        let fate = Fate::Comes { until: now.saturating_add(nanos(PATIENCE)) };
+        let timed = Timed::new(number, Duration::ZERO, lasts, fault);
+        let fate = Fate::Comes { at: now, until: now.saturating_add(nanos(PATIENCE)) };
         self.planned.push(Planned { timed, fate, in_vain: None });
         vec![Order::Look { number }]
     }
@@ -406,7 +409,7 @@ impl Conductor {
 
     /// The main phase is over: nothing is injected any more, and faults that still wait are on
     /// record as not injected. Those that belong to times that the run never reached are not, nor are those
-    /// whose aim a plan had merely drawn: it is as if that plan had ended a fault sooner.
+    /// that a plan can spare: it is as if it had ended a fault sooner.
     /// With `hold`, the nodes that are not healed first are kept away: before anything is
     /// [healed](Self::heal_all), so that they are never there in between.
     pub fn main_over(&mut self, hold: bool, now: u64) -> Vec<Order> {
@@ -418,7 +421,11 @@ impl Conductor {
             let Planned { timed, fate, in_vain } = &self.planned[place];
             let why = match (fate, &timed.when, in_vain) {
                 (Fate::Waits, Some(trigger), _) => format!("it waited in vain for its trigger ({trigger})"),
-                (Fate::Comes { .. }, _, Some(why)) if !timed.or_anybody => why.to_string(),
+                (Fate::Comes { .. }, ..) if self.can_spare(&self.planned[place]) => continue,
+                (Fate::Comes { .. }, _, Some(why)) => why.to_string(),
+                (Fate::Comes { at, .. }, ..) if *at < now => {
+                    "the nemesis was busy until the main phase was over".into()
+                }
                 (Fate::Comes { .. }, Some(_), _) => "the main phase was over before its time came".into(),
                 _ => continue,
             };
@@ -433,6 +440,16 @@ impl Conductor {
             self.held = Some((number, held));
         }
         orders
+    }
+
+    /// Whether a run lacks nothing that was asked for without a fault that is still to come.
+    fn can_spare(&self, Planned { timed, in_vain, .. }: &Planned) -> bool {
+        let is_alike = |other: &Planned| other.fate == Fate::Applied && other.timed.fault.kind() == timed.fault.kind();
+        match (timed.leeway, in_vain) {
+            (Leeway::None, _) | (Leeway::Time, Some(Unresolvable::NoPrimary | Unresolvable::NoHolder)) => false,
+            (Leeway::TimeAndAim, Some(Unresolvable::NoPrimary)) => true,
+            _ => self.planned.iter().any(is_alike),
+        }
     }
 
     /// Heals everything but what holds nodes back.

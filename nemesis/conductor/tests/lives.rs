@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_conductor::{Departure, HeldBack, Order, Standing, UNSCHEDULED};
 use duress_fault::{
-    Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Part, Plan, Selector, Share, Timed, Trigger, Turn,
+    Effect, Fault, Grudge, HostHarm, Kind, Leeway, LinkHarm, Part, Plan, Selector, Share, Timed, Trigger, Turn,
 };
 use duress_history::{Stage, takes_down};
 use duress_seed::Seed;
@@ -59,7 +59,7 @@ fn schedule() -> impl Strategy<Value = Vec<Timed>> {
     proptest::collection::vec(one, 0..8).prop_map(|faults| {
         let faults = faults.into_iter().zip(1..).map(|((fault, when, at, lasts), number)| {
             let [at, lasts] = [at, lasts].map(Duration::from_millis);
-            Timed { number, at, lasts, fault, when, or_anybody: false }
+            Timed { when, ..Timed::new(number, at, lasts, fault) }
         });
         faults.collect()
     })
@@ -164,12 +164,7 @@ proptest! {
     /// hold nobody down.
     #[test]
     fn what_is_left_out_changes_nothing_else(seed: u64, number in 1u64..5) {
-        let slow = |number| Timed {
-            number,
-            at: Duration::from_millis(500 * number),
-            lasts: Duration::from_millis(700),
-            fault: Fault::Hosts { who: Selector::One, harm: HostHarm::Slow(Share::percent(10)) },
-            when: None, or_anybody: false };
+        let slow = |number| Timed::new(number, Duration::from_millis(500 * number), Duration::from_millis(700), Fault::Hosts { who: Selector::One, harm: HostHarm::Slow(Share::percent(10)) });
         let hits = |faults: Vec<Timed>| {
             let mut world = World::quiet(faults, seed);
             world.run(Duration::from_secs(4));
@@ -188,14 +183,7 @@ proptest! {
 
 #[test]
 fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
-    let fault = Timed {
-        number: 1,
-        at: Duration::from_millis(100),
-        lasts: Duration::from_millis(50),
-        fault: Fault::crash(Selector::Holder),
-        when: None,
-        or_anybody: false,
-    };
+    let fault = Timed::new(1, Duration::from_millis(100), Duration::from_millis(50), Fault::crash(Selector::Holder));
     // It comes at 100 ms and has three seconds, unless the main phase is over sooner: here with its last look.
     for (main, given_up) in [(5, 3_100_000_000), (1, 995_000_000)] {
         let mut world = World::quiet(vec![fault.clone()], 1);
@@ -226,6 +214,50 @@ fn a_planned_fault_that_finds_no_leader_hits_anybody_if_the_plan_could_have_draw
     assert_eq!(lives(pauses(vec![Selector::Primary])), 0);
     assert_eq!(lives(cuts(vec![Grudge::IsolateOne, Grudge::PrimaryAlone])), 2);
     assert_eq!(lives(cuts(vec![Grudge::PrimaryAlone])), 0);
+}
+
+/// What is on record of the faults that were not injected.
+fn not_injected(world: &World) -> Vec<(u64, &str)> {
+    let unproven = world.records.iter().filter_map(|order| match order {
+        Order::Evidence(evidence) if evidence.stage == Stage::Start && !evidence.proven => {
+            Some((evidence.fault, &*evidence.what))
+        }
+        _ => None,
+    });
+    unproven.collect()
+}
+
+#[test]
+fn a_planned_fault_waits_for_the_heal_of_those_whom_it_could_hit() {
+    let s = Duration::from_secs;
+    let run = |leeway, fault, main| {
+        let second = Timed { leeway, ..Timed::new(2, s(2), s(1), fault) };
+        let mut world = World::quiet(vec![Timed::new(1, s(1), s(7), Fault::crash(Selector::All)), second], 1);
+        world.run(s(main));
+        world
+    };
+    let hit = |world: &World| world.story.iter().any(|seen| matches!(seen, Seen::Applied { number: 2, .. }));
+    let (pause, crash) = (Fault::pause(Selector::One), Fault::crash(Selector::One));
+    let given_up = [(2, "pause: not injected: every host that it could hit is already down")];
+
+    let waited = run(Leeway::Time, pause.clone(), 10);
+    assert!(hit(&waited) && not_injected(&waited).is_empty());
+    assert_eq!(not_injected(&run(Leeway::None, pause.clone(), 10)), given_up);
+    // If the main phase ends first, a plan can spare a second crash, but not its only pause.
+    assert_eq!(not_injected(&run(Leeway::Time, pause, 7)), given_up);
+    let spared = run(Leeway::Time, crash.clone(), 7);
+    assert!(!hit(&spared) && not_injected(&spared).is_empty());
+    assert_eq!(not_injected(&run(Leeway::None, crash, 3)).len(), 1);
+}
+
+#[test]
+fn a_fault_that_was_due_and_never_looked_at_is_on_record() {
+    let crash =
+        |number| Timed::new(number, Duration::from_secs(number), Duration::from_secs(1), Fault::crash(Selector::One));
+    let mut world = World::quiet(vec![crash(1), crash(3)], 1);
+    world.begin();
+    world.records = world.conductor.main_over(false, 2_000_000_000);
+    assert_eq!(not_injected(&world), [(1, "crash: not injected: the nemesis was busy until the main phase was over")]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub use harm::{Checksum, ClockChange, Clocks, DiskHarm, HostHarm, LinkHarm, Nano
 pub use kind::{Kind, On};
 pub use plan::Plan;
 pub use resolve::{Effect, Resolved, Unresolvable, View};
-pub use schedule::{Schedule, Timed};
+pub use schedule::{Leeway, Schedule, Timed};
 pub use trigger::{Lookout, Part, Trigger, Turn};
 
 use std::collections::BTreeSet;

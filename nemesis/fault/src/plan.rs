@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_seed::{Seed, shuffled};
 
-use crate::{Effect, Fault, Grudge, Kind, On, Schedule, Selector, Sides, Timed};
+use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, Timed};
 
 /// What a drawn schedule is made of.
 ///
@@ -129,8 +129,9 @@ impl Plan {
             let begins = Duration::from_nanos((interval.as_nanos() as u64).saturating_mul(slot));
             // A tenth of the slot stays free ahead of the fault, so that the target is seen
             // working before the first fault and, without overlap, between any two.
-            let (at, or_anybody) = (begins + (interval - latest) + starts, self.may_hit_anybody(&fault));
-            Timed { number: slot + 1, at, lasts, fault, when: None, or_anybody }
+            let at = begins + (interval - latest) + starts;
+            let leeway = if self.may_hit_anybody(&fault) { Leeway::TimeAndAim } else { Leeway::Time };
+            Timed { leeway, ..Timed::new(slot + 1, at, lasts, fault) }
         });
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }

@@ -19,12 +19,27 @@ pub struct Timed {
     pub fault: Fault,
     /// What it waits for first.
     pub when: Option<Trigger>,
-    /// Whether it is aimed [at anybody](Fault::at_anybody) rather than given up, if it has waited in vain for a node
-    /// to lead. So it is where a plan has drawn the aim, and could have drawn that one just as well.
-    pub or_anybody: bool,
+    /// What may be changed of it if it finds nobody to hit.
+    pub leeway: Leeway,
+}
+
+/// What nobody has asked for of a fault: a plan drew it, and could have drawn otherwise just as well.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Leeway {
+    /// Nothing: the fault is given up if it has waited in vain.
+    None,
+    /// Its time: while other faults hold down all whom it could hit, it waits for their heal.
+    Time,
+    /// Its aim as well: it is aimed [at anybody](Fault::at_anybody) if it has waited in vain for a node to lead.
+    TimeAndAim,
 }
 
 impl Timed {
+    /// A fault that waits for no trigger and has no leeway.
+    pub fn new(number: u64, at: Duration, lasts: Duration, fault: Fault) -> Timed {
+        Timed { number, at, lasts, fault, when: None, leeway: Leeway::None }
+    }
+
     /// When it is healed: since the main phase began, or since its trigger fired.
     pub fn end(&self) -> Duration {
         self.at.saturating_add(self.lasts)

@@ -308,14 +308,7 @@ pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
         let fault = scenario.fault(&done.fault, "by hand").map_err(|e| failed(&e))?;
         let lasts = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
         let lasts = lasts.max(Duration::from_millis(10));
-        faults.push(Timed {
-            number: faults.len() as u64 + 1,
-            at: round(since(*start)),
-            lasts,
-            fault,
-            when: None,
-            or_anybody: false,
-        });
+        faults.push(Timed::new(faults.len() as u64 + 1, round(since(*start)), lasts, fault));
     }
     scenario.name = format!("{}-by-hand", scenario.name);
     scenario.time = Duration::from_secs(since(end).as_secs().max(1) + 1);

@@ -147,12 +147,13 @@ mod tests {
             })
         };
         let timed = |number, at, when| Timed {
-            number,
-            at: Duration::from_millis(at),
-            lasts: Duration::from_millis(100),
-            fault: Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::PowerLoss { torn: true } },
             when,
-            or_anybody: false,
+            ..Timed::new(
+                number,
+                Duration::from_millis(at),
+                Duration::from_millis(100),
+                Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::PowerLoss { torn: true } },
+            )
         };
         let after = |number| Some(Trigger::Faults { numbers: [number].into(), turn: Turn::Ends });
         let operations = Some(Trigger::Operations(5));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_fault::{HostHarm, Resolved};
 use duress_history::{Host, Stage};
 
-use super::links::ATTEMPTS;
+use super::links::LONGER_WAITS;
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 
@@ -64,7 +64,7 @@ impl Nemesis {
     /// Whether the witness finds a host at its new address and not at the old one.
     fn seen_at(&self, host: &Host, witness: &Host, old: Ipv4Addr, new: Ipv4Addr) -> Result<(String, bool), RunError> {
         let site = &self.cluster.site;
-        for silence in ATTEMPTS.map(|longer| SILENCE + longer) {
+        for silence in LONGER_WAITS.map(|longer| SILENCE + longer) {
             if site.answers(witness, new, silence)? {
                 let gone = !site.answers(witness, old, silence)?;
                 let still = if gone { "is silent" } else { "answers still" };

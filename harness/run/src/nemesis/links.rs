@@ -22,7 +22,7 @@ use evidence::{SILENCE, harmed, is_hidden, judge, passes_probes, quickest, rule_
 
 /// A measurement that contradicts the claim is repeated before it is believed, and each attempt waits
 /// so much longer than the first: on a busy machine a probe may be late, and the next one too.
-pub(super) const ATTEMPTS: [Duration; 4] =
+pub(super) const LONGER_WAITS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
 /// So many links get volleys or connections; of more, as many evenly spread ones.
 const LOOKED_AT: usize = 24;
@@ -132,7 +132,7 @@ impl Nemesis {
     ) -> Result<Vec<String>, RunError> {
         let links = open_links(resolved, &force.links);
         let mut wrong = Vec::new();
-        for longer in ATTEMPTS {
+        for longer in LONGER_WAITS {
             let shots = Shots { count: 10, size: 1400, every: Duration::ZERO, wait: SILENCE + longer };
             let volleys = self.fire(links.clone(), vec![shots]).await?;
             let harmed = |v: &Volley| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
@@ -257,7 +257,7 @@ impl Nemesis {
         let rules: Vec<Rule> = links.iter().map(|link| force.rule(link)).collect();
         let patience = rules.iter().map(slowest).max().unwrap_or_default();
         let mut wrong = String::new();
-        for longer in ATTEMPTS {
+        for longer in LONGER_WAITS {
             let shots = shots(&harm, links.len(), patience + longer);
             if shots.is_empty() {
                 return Ok(false);
@@ -299,7 +299,7 @@ impl Nemesis {
     async fn probe(self: &Arc<Self>, force: &Force) -> Result<LinksMeasured, RunError> {
         let mut measured = LinksMeasured::default();
         let rules = Arc::new(force.rules());
-        for longer in ATTEMPTS {
+        for longer in LONGER_WAITS {
             let (nemesis, rules) = (self.clone(), rules.clone());
             measured = blocking(move || nemesis.probe_links(&rules, SILENCE + longer)).await??;
             if measured.wrong.is_empty() {
