@@ -143,3 +143,22 @@ fn a_node_that_is_cut_off_is_seen_to_move() {
     let faults = format!("faults=[{cut}, {{at: 500ms, lasts: 500ms, new-address: n1}}]");
     story(&["--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults], 0, &["VALID", "2 faults proven"]);
 }
+
+/// Starting a node and moving another took the same two locks in opposite orders.
+#[test]
+fn a_run_ends_in_which_a_node_moves_while_others_start() {
+    let _alone = one_at_a_time();
+    if !can_run() {
+        return;
+    }
+    let out = tempfile::tempdir().unwrap();
+    let moves: String = (1..=12).map(|n| format!(", {{at: {}ms, lasts: 10ms, new-address: n2}}", n * 250)).collect();
+    let faults = format!("faults=[{{at: 0s, lasts: 3500ms, crash-loop: {{who: [n1, n3], every: 1ms}}}}{moves}]");
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
+    command.arg("--out").arg(out.path());
+    let output = finish(command, Duration::from_secs(120));
+    // On a busy machine the moves run into each other, and are not all proven.
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+    let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap();
+    assert!(history.contains(" at 10.86.1.2"), "n2 never moved");
+}

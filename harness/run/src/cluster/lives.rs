@@ -107,7 +107,11 @@ impl Cluster {
         let new = self.site.renumber(&self.node_names[node])?;
         let mut addresses = lock(&self.addresses);
         let old = std::mem::replace(&mut addresses[node], new);
-        if let Some(moved) = self.target.moved(node, &addresses) {
+        let moved = self.target.moved(node, &addresses);
+        // A node that is being started holds its own lock and wants this one. It has either read the
+        // new address by the time that it is looked at, or can be told of it.
+        drop(addresses);
+        if let Some(moved) = moved {
             for (_, other) in self.nodes.iter().enumerate().filter(|(other, _)| *other != node) {
                 if let Some(control) = &lock(other).control {
                     control.send(moved.for_nodes.clone());

@@ -4,6 +4,8 @@
 //! - [`lives`]: a node's lives, from its start to its death.
 //! - [`power`]: what shuts nodes off that nobody scheduled, and their repair.
 //! - [`heard`]: what nodes say of themselves.
+//!
+//! Locks are taken in this order: `power`, then one node, then one of `addresses`, the skews and the conductor.
 
 mod heard;
 mod lives;
