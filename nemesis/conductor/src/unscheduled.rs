@@ -27,13 +27,14 @@ impl Departure {
     /// The kind of the fault that it is taken for.
     pub fn kind(&self) -> &'static str {
         match self {
-            Departure::Fenced { .. } => "fence",
+            Departure::Fenced { .. } => FENCE,
             Departure::Exit(_) => "exit",
             Departure::Halt(_) => HALT,
         }
     }
 }
 
+const FENCE: &str = "fence";
 const HALT: &str = "halt";
 
 /// What becomes of the wish of a node to have another one shut off.
@@ -99,7 +100,14 @@ impl Conductor {
         if matches!(how, Departure::Halt(_)) && self.is_halted(node) && !self.in_force.is_empty() {
             return Vec::new();
         }
-        let mut orders = self.runs(node, Err("it ended again".into()));
+        // The absence before this one is over, for it had a process again. That it doesn't serve is the
+        // repair's failure, unless somebody else has seen to that.
+        let excused = match how {
+            Departure::Fenced { .. } => true,
+            Departure::Halt(_) => !self.in_force.is_empty(),
+            Departure::Exit(_) => false,
+        };
+        let mut orders = self.absence_ends(node, excused, "it ended again".into());
         let (fault, kind) = (self.unscheduled.next(), how.kind());
         self.unscheduled.down_by[node] = Some((fault, kind));
         let name = &self.nodes[node];
@@ -124,10 +132,15 @@ impl Conductor {
 
     /// A node serves again that had been shut off or had ended, or has failed to.
     pub fn runs(&mut self, node: usize, serves: Result<(), String>) -> Vec<Order> {
+        match serves {
+            Ok(()) => self.absence_ends(node, true, format!("{} answers", self.nodes[node])),
+            Err(why) => self.absence_ends(node, false, why),
+        }
+    }
+
+    fn absence_ends(&mut self, node: usize, proven: bool, what: String) -> Vec<Order> {
         let Some((fault, kind)) = self.unscheduled.down_by[node].take() else { return Vec::new() };
         let name = &self.nodes[node];
-        let proven = serves.is_ok();
-        let what = serves.err().unwrap_or_else(|| format!("{name} answers"));
         let again = self.said(node, (fault, kind), Stage::End, format!("{name} is started again"));
         let measured = Default::default();
         vec![again, Order::Evidence(Evidence { fault, stage: Stage::End, proven, what, measured })]
@@ -152,6 +165,11 @@ impl Conductor {
     /// was not started since.
     pub fn down_by(&self, node: usize) -> Option<u64> {
         self.unscheduled.down_by[node].map(|(fault, _)| fault)
+    }
+
+    /// Whether that was because another node had it shut off.
+    pub fn is_fenced(&self, node: usize) -> bool {
+        self.unscheduled.down_by[node].is_some_and(|(_, kind)| kind == FENCE)
     }
 
     /// Whether that was because its disk was broken.

@@ -280,6 +280,18 @@ fn a_quorum_is_healed_first_and_what_was_shut_off_in_it_is_started() {
 }
 
 #[test]
+fn a_node_that_leaves_again_before_it_serves_is_not_healed_unless_it_was_shut_off() {
+    let fenced = Departure::Fenced { by: 1, gone: true };
+    for (again, proven) in [(fenced.clone(), true), (Departure::Halt("it can't read".into()), false)] {
+        let mut conductor = World::quiet(Vec::new(), 1).conductor;
+        conductor.left(0, fenced.clone(), 0);
+        let orders = conductor.left(0, again, 1);
+        let Order::Evidence(end) = &orders[1] else { panic!("{orders:?}") };
+        assert_eq!((end.stage, end.proven), (Stage::End, proven));
+    }
+}
+
+#[test]
 fn those_who_read_a_history_know_which_faults_take_nodes_down() {
     for (kind, _) in Kind::ALL {
         let down = kind.typical().iter().any(|effect| matches!(effect, Effect::Hosts(harm) if harm.takes_down()));

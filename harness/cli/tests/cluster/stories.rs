@@ -79,6 +79,16 @@ fn air_traffic_control_with_fencing_is_safe() {
 }
 
 #[test]
+fn a_paused_primary_that_is_shut_off_need_not_go_on() {
+    let (fenced, pause) = ("target.failover=fenced", "faults=[{at: 500ms, lasts: 3s, pause: primary}]");
+    story(
+        &["--target", "primary-backup", "--rate", "50", "--time", "5s", "--set", fenced, "--set", pause],
+        0,
+        &["VALID"],
+    );
+}
+
+#[test]
 fn air_traffic_control_with_an_oracle_is_safe() {
     story(&["examples/atc-split-brain.yaml", "--set", "target.failover=oracle"], 0, &["VALID"]);
 }

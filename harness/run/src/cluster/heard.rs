@@ -101,6 +101,7 @@ async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receive
         match cluster.target.node_message(node, &frame) {
             Ok(None) => {}
             Ok(Some(NodeMessage::Ready)) => {
+                cluster.is_back(node, life);
                 cluster.ready[node].send_replace(life);
             }
             Ok(Some(NodeMessage::Report(report))) => cluster.heard(node, life, report),

@@ -24,6 +24,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// A life of a node is ready. If the node had been shut off, that is over, whoever has started it.
+    pub(super) fn is_back(&self, node: usize, life: u64) {
+        let state = lock(&self.nodes[node]);
+        if state.life == life && state.process.is_some() {
+            // One that has halted is ready on a broken disk, too, until it uses it.
+            self.conducting.tell(|conductor, _| match conductor.is_halted(node) {
+                true => Vec::new(),
+                false => conductor.runs(node, Ok(())),
+            });
+        }
+    }
+
     /// A node asked for another one to be shut off: pulls the plug and tells it so, unless the
     /// conductor has reasons not to.
     pub(super) fn fence(&self, asker: usize, life: u64, victim: usize) -> Result<(), RunError> {
@@ -66,13 +78,13 @@ impl Cluster {
             }
             None => None,
         };
-        if state.mortal > 0 {
+        let broken = self.broken_disk(node, state.failed_before);
+        if state.mortal > 0 && broken.is_none() {
             state.deaths += 1;
             drop(state);
             self.conducting.down(node);
             return;
         }
-        let broken = self.broken_disk(node, state.failed_before);
         let name = &self.node_names[node];
         self.conducting.down(node);
         let how = status.map_or_else(|| "closed its control channel".into(), |status| format!("ended: {status}"));
@@ -104,5 +116,23 @@ impl Cluster {
     pub(crate) fn is_halted(&self, node: usize) -> bool {
         let state = lock(&self.nodes[node]);
         state.process.is_none() && self.conducting.lock().is_halted(node)
+    }
+
+    /// Why a node has no process that no fault holds down, if that is on record as the doing of something else: of a
+    /// node, of its disk, of a limit. An end that nobody asked for is no such reason.
+    pub(crate) fn why_down(&self, node: usize) -> Option<&'static str> {
+        // A fence that is under way has taken the process, and is not on record yet.
+        let _power = lock(&self.power);
+        let state = lock(&self.nodes[node]);
+        let conductor = self.conducting.lock();
+        if state.process.is_some() {
+            None
+        } else if conductor.is_fenced(node) {
+            Some("it was shut off")
+        } else if conductor.is_halted(node) {
+            Some(if self.target.may_end() { "it has ended by itself" } else { "its disk is broken" })
+        } else {
+            (state.mortal > 0).then_some("it died of a limit")
+        }
     }
 }

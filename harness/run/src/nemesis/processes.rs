@@ -336,7 +336,8 @@ impl Nemesis {
                     let (state, ok) = self.measure_state(host, force);
                     (force.stopped.get(host).map_or(state.clone(), |how| format!("{how}; {state}")), ok)
                 }
-                (HostHarm::Stop, _) | (_, Stage::Start) => self.measure_state(host, force),
+                (HostHarm::Stop, Stage::End) => self.or_excused(host, self.measure_state(host, force)),
+                (_, Stage::Start) => self.measure_state(host, force),
                 (_, Stage::End) => self.measure_return(host, force).await,
             };
             found.claim(claim);
@@ -367,10 +368,19 @@ impl Nemesis {
         self.cluster.node_index(host).is_some_and(|node| self.cluster.is_halted(node))
     }
 
+    /// What was measured of a host that a heal should have let run; or why something else keeps it from that.
+    fn or_excused(&self, host: &Host, (words, ok): (String, bool)) -> (String, bool) {
+        let node = self.cluster.node_index(host).filter(|_| !ok);
+        match node.and_then(|node| self.cluster.why_down(node)) {
+            Some(why) => (format!("{host} has no process, for {why}"), true),
+            None => (words, ok),
+        }
+    }
+
     /// Whether a node that may run again answers.
     async fn measure_return(&self, host: &Host, force: &Force) -> (String, bool) {
         if force.down().any(|down| down == host) {
-            return self.measure_state(host, force);
+            return self.or_excused(host, self.measure_state(host, force));
         }
         let began = Instant::now();
         let ready = match self.cluster.node_index(host) {
@@ -379,8 +389,7 @@ impl Nemesis {
         };
         match ready {
             Ok(()) => (format!("{host} answers again after {} ms", began.elapsed().as_millis()), true),
-            Err(_) if self.is_halted(host) => (format!("{host} can't start, for its disk is broken"), true),
-            Err(e) => (e.to_string(), false),
+            Err(e) => self.or_excused(host, (e.to_string(), false)),
         }
     }
 
