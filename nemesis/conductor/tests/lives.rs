@@ -164,7 +164,10 @@ proptest! {
     /// hold nobody down.
     #[test]
     fn what_is_left_out_changes_nothing_else(seed: u64, number in 1u64..5) {
-        let slow = |number| Timed::new(number, Duration::from_millis(500 * number), Duration::from_millis(700), Fault::Hosts { who: Selector::One, harm: HostHarm::Slow(Share::percent(10)) });
+        let slow = |number| {
+            let fault = Fault::Hosts { who: Selector::One, harm: HostHarm::Slow(Share::percent(10)) };
+            Timed::new(number, Duration::from_millis(500 * number), Duration::from_millis(700), fault)
+        };
         let hits = |faults: Vec<Timed>| {
             let mut world = World::quiet(faults, seed);
             world.run(Duration::from_secs(4));
