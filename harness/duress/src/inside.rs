@@ -98,6 +98,8 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
             // Leave the line it was writing on.
             let _ = shown.await;
         }
+        // Nobody sees the standard error of a cluster that is kept in the background.
+        let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}"));
         ended.map_err(|e| Failure::infrastructure("the run failed", e))
     })?;
     let text = serde_json::to_string_pretty(&ended).map_err(|e| Failure::infrastructure("can't write run.json", e))?;

@@ -94,9 +94,10 @@ impl Clients {
         Seat { process: Process(slot as u64), sequence: 0, client, node, first: node }
     }
 
-    /// A new process that runs on the given client host and asks the given node.
+    /// A new process that runs on the given client host and asks the given node; past the last of either, counting
+    /// begins again.
     pub(crate) fn extra_seat(&self, client: usize, node: usize) -> Seat {
-        let client = client % self.cluster.client_names.len();
+        let (client, node) = (client % self.cluster.client_names.len(), node % self.asked);
         Seat { process: self.new_process(), sequence: 0, client, node, first: node }
     }
 
@@ -200,18 +201,17 @@ impl Clients {
     }
 }
 
-/// One slot at work: asks the generator what to do until it has nothing more or is told to stop; not more often
-/// than `every`, if that is given.
+/// One slot at work: asks the generator what to do until it has nothing more or is told to stop; once for each
+/// tick of `pace`, if that is given.
 pub(crate) async fn work(
     clients: Arc<Clients>,
     generator: Arc<Mutex<Box<dyn Generator>>>,
     slot: usize,
     mut seat: Seat,
-    every: Option<Duration>,
+    mut pace: Option<tokio::time::Interval>,
     began: tokio::time::Instant,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut pace = every.map(tokio::time::interval);
     loop {
         if let Some(pace) = &mut pace {
             tokio::select! {

@@ -20,7 +20,7 @@ use duress_workloads::Generator;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::clients::{Clients, Seat, work};
 use crate::cluster::Cluster;
@@ -273,12 +273,20 @@ impl Hands {
         let every = (rate > 0.0).then(|| Duration::from_secs_f64((concurrency as f64 / rate).min(3600.0)));
         for slot in 0..concurrency {
             let seat = self.clients.extra_seat(slot, slot);
+            // They take turns, so that there is no pause in which a short fault meets nobody.
+            let pace = every.map(|every| {
+                let first = Instant::now() + every.mul_f64(slot as f64 / concurrency as f64);
+                let mut pace = tokio::time::interval_at(first, every);
+                // What a fault kept them from is not made up for all at once.
+                pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+                pace
+            });
             slots.spawn(work(
                 self.clients.clone(),
                 self.generator.clone(),
                 slot,
                 seat,
-                every,
+                pace,
                 self.main,
                 halted.clone(),
             ));

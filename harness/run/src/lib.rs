@@ -18,6 +18,7 @@ mod frames;
 mod hand;
 mod needs;
 mod nemesis;
+mod panics;
 mod phases;
 mod plan;
 mod progress;

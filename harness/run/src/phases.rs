@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::error::End;
 use crate::hand::Hands;
 use crate::nemesis::Nemesis;
-use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, needs};
+use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, needs, panics};
 
 /// Carries out a run. Must be called in a process that the back end has
 /// [prepared](Backend::prepare), on a current-thread tokio runtime.
@@ -58,6 +58,9 @@ async fn carry_out(
             .map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX)),
     }));
     let result = tokio::select! {
+        // First, so that no run comes to its end after a panic.
+        biased;
+        panic = panics::next() => Err(RunError::Harness(format!("a bug in Duress ended the run: it {panic}"))),
         result = go(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
         // Nothing that happens from here on would be known. What is up ends with this process.
         () = recorder.broken() => Err(RunError::Harness("the history's writer has ended".into())),

@@ -1,5 +1,6 @@
 //! Clusters that stay up, used as their operators do.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -73,6 +74,8 @@ fn a_drill_becomes_a_scenario() {
     assert!(desk.says(&["heal", "--all"]).contains("it serves"));
     desk.says(&["kill", "n2"]);
     assert_eq!(desk.json(&["status"])["look"]["nodes"][1]["state"], "gone");
+    // However short the faults are, something is asked under one: the verdict needs that, whatever the answer is.
+    desk.ends(&["kv", "get", "x"]);
     desk.says(&["restart", "n2"]);
     assert_eq!(desk.json(&["status"])["look"]["nodes"][1]["state"], "running");
     let token = desk.json(&["lock", "acquire", "l"])["completion"]["result"].to_string();
@@ -106,6 +109,55 @@ fn a_drill_becomes_a_scenario() {
     assert!(desk.says(&["ps"]).contains("no cluster is kept"));
     let again = desk.says(&["run", "drill.yaml", "--world", "sim"]);
     assert!(again.contains("3 faults proven"), "{again}");
+}
+
+#[test]
+fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
+    if !can_run() {
+        return;
+    }
+    let _alone = one_at_a_time();
+    let desk = Desk::new();
+    desk.says(&["up", "-d", "--nodes", "3", "--set", "workload.concurrency=10"]);
+    let history = desk.0.path().join("duress-runs/paxos-register/latest/history.jsonl");
+    // Each process keeps to a client host and a node, and takes both in turn: ten of them make all six pairs.
+    let pairs = || {
+        let text = std::fs::read_to_string(&history).unwrap();
+        let events = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let asked = events.filter(|event| event["type"] == "invoke");
+        asked.map(|event| format!("{} asks {}", event["host"], event["node"])).collect::<BTreeSet<_>>()
+    };
+    desk.says(&["load", "start", "--rate", "100"]);
+    eventually(Duration::from_secs(20), pairs, |pairs| pairs.len() == 6);
+    desk.says(&["down"]);
+}
+
+#[test]
+fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
+    if !can_run() {
+        return;
+    }
+    let _alone = one_at_a_time();
+    let desk = Desk::new();
+    let mark = format!("DURESS_TEST_FAILS={}", std::process::id());
+    let (name, value) = mark.split_once('=').unwrap();
+    let mut up = desk.command(&["up", "-d", "--nodes", "1"]);
+    up.env(name, value);
+    assert!(finish(up, Duration::from_secs(120)).status.success());
+    // All but the keeper, who is left to judge what there is.
+    for id in marked(&mark) {
+        let words = std::fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
+        if words.split(|byte| *byte == 0).nth(1) != Some(b"keep") {
+            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(id), Signal::SIGKILL);
+        }
+    }
+    let told = "its run could not be carried out";
+    eventually(Duration::from_secs(60), || desk.says(&["ps"]), |ps| ps.contains(told));
+    let (code, refused) = desk.ends(&["kv", "get", "x"]);
+    assert!(code == Some(255) && refused.contains(told), "{refused}");
+    let (code, down) = desk.ends(&["down"]);
+    assert!(code == Some(2) && down.contains(told), "{down}");
+    assert!(desk.says(&["down"]).contains("there is none"));
 }
 
 /// How often the keeper is killed at some moment.

@@ -107,7 +107,10 @@ impl Kept {
         let found = match &asked {
             Some(name) => all.into_iter().find(|kept| kept.name == *name),
             None => {
-                all.retain(Kept::is_up);
+                // If the only one is not up, it is told what became of it.
+                if all.len() > 1 {
+                    all.retain(Kept::is_up);
+                }
                 if all.len() > 1 {
                     let names: Vec<String> = all.into_iter().map(|kept| kept.name).collect();
                     let (names, program) = (names.join(", "), program::name());
@@ -154,11 +157,17 @@ impl Kept {
         self.keeper.parse::<Identity>().is_ok_and(|keeper| keeper.life().is_ok_and(|life| life == Life::Alive))
     }
 
+    /// Whether its run was carried out: only then is it written down how it ended.
+    pub(crate) fn came_to_its_end(&self) -> bool {
+        self.directory.join("run.json").is_file()
+    }
+
     /// What became of it, if it is not up.
     pub(crate) fn fate(&self) -> String {
-        let what = match self.directory.join("run.json").is_file() {
-            true => "it has ended; its run is in",
-            false => "whoever kept it was killed, and all of it went, too; what happened until then is in",
+        let what = match (self.came_to_its_end(), self.directory.join("results.json").is_file()) {
+            (true, _) => "it has ended; its run is in",
+            (false, true) => "its run could not be carried out; see duress.log in",
+            (false, false) => "whoever kept it was killed, and all of it went, too; what happened until then is in",
         };
         format!("{what} {}", self.directory.display())
     }

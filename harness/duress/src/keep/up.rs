@@ -129,7 +129,7 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     }
     if !args.detach {
         println!("{name} goes down with Ctrl-C or `{} down`", program::name());
-        return keep(&directory, &name, &args.world, args.asked.json);
+        return keep(&directory, &name, &args.world, Keeper::Foreground { quiet: args.asked.json });
     }
     let kept = start(&directory, &name, &args.world)?;
     if args.asked.json {
@@ -161,6 +161,7 @@ fn start(directory: &RunDir, name: &str, world: &str) -> Result<Kept, Failure> {
             return Ok(kept);
         }
         if let Some(status) = keeper.try_wait().map_err(failed)? {
+            kept.forget()?;
             let mut said = Vec::new();
             log.rewind().and_then(|()| log.read_to_end(&mut said)).map_err(failed)?;
             kept.forget()?;
@@ -182,11 +183,21 @@ pub(crate) fn kept(args: &KeepArgs) -> Result<ExitCode, Failure> {
     let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("there is no such run", e))?;
     // Whoever started this may log out.
     let _ = nix::unistd::setsid();
-    keep(&directory, &args.name, &args.world, true)
+    keep(&directory, &args.name, &args.world, Keeper::Background)
 }
 
-/// Keeps a cluster until it is to go down, and judges it. Unless it is to be quiet, a terminal shows how it is.
-fn keep(directory: &RunDir, name: &str, world: &str, quiet: bool) -> Result<ExitCode, Failure> {
+/// Where a cluster is kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keeper {
+    /// Before somebody's eyes. Unless it is to be quiet, a terminal shows how it is.
+    Foreground { quiet: bool },
+    /// Where nobody sees what it says.
+    Background,
+}
+
+/// Keeps a cluster until it is to go down, and judges it.
+fn keep(directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<ExitCode, Failure> {
+    let quiet = keeper != Keeper::Foreground { quiet: false };
     let scenario = options::stored(directory)?;
     let kept = described(directory, name, std::process::id())?;
     match std::fs::remove_file(kept.socket()?) {
@@ -199,8 +210,10 @@ fn keep(directory: &RunDir, name: &str, world: &str, quiet: bool) -> Result<Exit
     let judged = run::carry_out(run::backend(world)?, directory, &scenario, how, |judged| {
         reports::page(judged, directory, &scenario, again, String::new());
     });
-    // Whoever waits for its end looks at its results then.
-    kept.forget()?;
+    // Whoever waits for its end looks at its results then. What failed unseen stays on the list, so that it is told.
+    if judged.is_ok() || keeper != Keeper::Background {
+        kept.forget()?;
+    }
     let judged = judged?;
     print!("{}", terminal::summary(&judged.results, &judged.facts, None, out::options()));
     Ok(ending(&judged.results))
@@ -239,26 +252,28 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     let clusters = match (args.all, args.name.as_ref().or(args.cluster.as_ref())) {
         (true, _) => Kept::all()?,
         (_, Some(name)) => Kept::named(name)?.into_iter().collect(),
-        // That it is down already is no error.
-        (_, None) if known::chosen().is_none() && !Kept::all()?.iter().any(Kept::is_up) => Vec::new(),
+        // That it is down already is no error; that it has ended by itself is told.
+        (_, None) if known::chosen().is_none() && !Kept::all()?.iter().any(Kept::is_up) => Kept::all()?,
         (_, None) => vec![Kept::meant(None)?],
     };
     let mut code = ExitCode::SUCCESS;
     let mut ended = Vec::new();
     for kept in clusters {
         known::choose_no_more(&kept.name)?;
-        if !kept.is_up() {
-            // Nobody judged it.
-            code = exit::of(Verdict::Unknown);
+        let was_up = kept.is_up();
+        if was_up {
+            kept.want::<()>(&Wanted::End)?;
+            if !kept.gone(ENDING) {
+                return Err(Failure::Infrastructure(format!("{} is still there after {ENDING:?}", kept.name)));
+            }
+        }
+        let results = if was_up && kept.came_to_its_end() {
+            results(&kept.directory)
+        } else {
+            // Nobody judged it, or not all of it.
             kept.forget()?;
-            ended.push((kept, None));
-            continue;
-        }
-        kept.want::<()>(&Wanted::End)?;
-        if !kept.gone(ENDING) {
-            return Err(Failure::Infrastructure(format!("{} is still there after {ENDING:?}", kept.name)));
-        }
-        let results = results(&kept.directory);
+            None
+        };
         let own = results.as_ref().map_or(exit::of(Verdict::Unknown), ending);
         // What is broken counts most.
         if own != ExitCode::SUCCESS && code != exit::of(Verdict::Invalid) {
