@@ -8,7 +8,7 @@ use duress_backend::{self as backend, Places};
 use duress_checkers::node_ends::NodeEnds;
 use duress_checkers::service_level::ServiceLevel;
 use duress_checkers::{Judge, Part, Run};
-use duress_history::Operation;
+use duress_history::{Op, Operation};
 use duress_hunt::Case;
 use duress_kit::Image;
 use duress_machine::client::Policy;
@@ -112,15 +112,59 @@ fn sabotage() -> Vec<smol_str::SmolStr> {
     kinds.split(',').filter(|kind| !kind.is_empty()).map(Into::into).collect()
 }
 
-/// What is judged of a cluster that was asked for this and that by hand: its workload's answers, registers and
-/// locks, each by its own judges.
-fn by_hand(scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Judge>> {
-    let usual = ["register", "lock"].iter().filter(|name| **name != scenario.workload.kind());
-    let usual = usual.filter_map(|name| plugs::workload(name)).map(|workload| Chosen::new(workload, &[]));
-    let mut judges: Vec<Box<dyn Judge>> = Vec::new();
-    for one in std::iter::once(workload(scenario)).chain(usual) {
+/// The workloads whose operations can be asked for by hand.
+const BY_HAND: [&str; 2] = ["register", "lock"];
+
+/// What a kept cluster may be asked for, with the names of the operations: its workload, and beside it registers and
+/// locks. Operations are given to judges by their names, so no name is in two parts: a set's `read` is no register's.
+fn parts(scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>)> {
+    let functions = |one: &Chosen| {
         let mut functions = one.workload.functions(&one.options);
         functions.extend(one.workload.holds().then_some("access"));
+        functions
+    };
+    let own = workload(scenario);
+    let mut taken = functions(&own);
+    let mut others = Vec::new();
+    for usual in BY_HAND.into_iter().filter_map(plugs::workload).map(|workload| Chosen::new(workload, &[])) {
+        let names = functions(&usual);
+        if usual.workload.name() == own.workload.name() {
+            // What its mix leaves out can be asked for all the same.
+            taken.extend(names);
+        } else if !names.iter().any(|name| taken.contains(name)) {
+            others.push((usual, names));
+        }
+    }
+    std::iter::once((own, taken)).chain(others).collect()
+}
+
+/// Whether a kept cluster can be asked for this by hand; if it doesn't serve it, or the answer could not be judged, why not.
+pub(crate) fn can_be_asked(scenario: &Scenario, op: &Op) -> Result<(), String> {
+    let (function, facts) = (op.f.name(), scenario.target.facts());
+    if !facts.open && !facts.serves(function) {
+        return Err(format!(
+            "{} does not serve `{function}`, only: {}",
+            scenario.target.kind(),
+            facts.functions.join(", ")
+        ));
+    }
+    let takes =
+        |(one, names): &(Chosen, Vec<&str>)| BY_HAND.contains(&one.workload.name()) && names.contains(&function);
+    if op.is_probe() || parts(scenario).iter().any(takes) {
+        return Ok(());
+    }
+    Err(format!(
+        "this cluster is up for the workload {}, whose operations can't be told from a register's when they are judged; \
+         `load start` has it carried out, and `up --workload register` starts a cluster for registers",
+        scenario.workload.kind()
+    ))
+}
+
+/// What is judged of a cluster that was asked for this and that by hand: each of its [`parts`] that was asked for, by its
+/// own judges.
+fn by_hand(scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Judge>> {
+    let mut judges: Vec<Box<dyn Judge>> = Vec::new();
+    for (one, functions) in parts(scenario) {
         let asked = |operation: &Operation| functions.contains(&operation.op.f.name()) && !operation.op.is_probe();
         if run.operations.iter().any(asked) {
             let of_these = one.judges_of(scenario.target.facts()).into_iter();

@@ -133,6 +133,29 @@ fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
 }
 
 #[test]
+fn what_is_asked_by_hand_and_the_workload_are_judged_each_as_what_they_are() {
+    if !can_run() {
+        return;
+    }
+    let _alone = one_at_a_time();
+    let desk = Desk::new();
+    // A counter's reads are no register's.
+    desk.says(&["up", "-d", "--nodes", "1", "--workload", "counter"]);
+    desk.says(&["load", "start", "--rate", "200"]);
+    let (code, refused) = desk.ends(&["kv", "get", "x"]);
+    assert!(code == Some(255) && refused.contains("up --workload register"), "{refused}");
+    desk.says(&["lock", "acquire", "l"]);
+    eventually(Duration::from_secs(20), || desk.json(&["status"])["look"]["ok"].as_u64(), |ok| *ok > Some(50));
+    let down = desk.says(&["down"]);
+    assert!(down.contains("VALID: ") && down.contains("1 grant of 1 lock") && !down.contains("register"), "{down}");
+    // A write counts, though the workload has none.
+    desk.says(&["up", "-d", "--nodes", "1", "--set", "workload.mix={read: 1, write: 0, cas: 0}"]);
+    desk.says(&["kv", "put", "x", "7"]);
+    assert!(desk.says(&["kv", "get", "x"]).starts_with('7'));
+    assert!(desk.says(&["down"]).contains("VALID: "));
+}
+
+#[test]
 fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
     if !can_run() {
         return;

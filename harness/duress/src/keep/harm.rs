@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use duress_fault::{Effect, Fault, Grudge, Kind, On, Selector};
+use duress_fault::{Effect, Fault, Grudge, Host, Kind, On, Selector};
 use duress_run::Shown;
 use duress_scenario::fault_to_yaml;
 use serde_json::{Map, Value, json};
@@ -69,7 +69,7 @@ pub(crate) struct How {
 pub(crate) fn faults(asked: &Faults) -> Result<ExitCode, Failure> {
     match asked {
         Faults::Add(args) => {
-            let (key, value) = described(args)?;
+            let (key, value) = described(args, &up::scenario(&args.how.which)?.1.node_names())?;
             harm(&json!({ key: value }), &args.how)
         }
         Faults::Ls(which) => {
@@ -135,8 +135,9 @@ fn measure(kind: Kind) -> Map<String, Value> {
     settings
 }
 
-/// A fault as a scenario has it: its kind, and whom it hits how much.
-fn described(args: &AddArgs) -> Result<(String, Value), Failure> {
+/// A fault as a scenario has it: its kind, and whom it hits how much. Of a fault of links, some of `nodes` alone are one
+/// side, and the others the other.
+fn described(args: &AddArgs, nodes: &[Host]) -> Result<(String, Value), Failure> {
     let kind = Kind::named(&args.kind).ok_or_else(|| Failure::Usage(format!("there is no fault {}", args.kind)))?;
     let (links, mut settings) = (kind.on() == On::Links, measure(kind));
     for one in &args.set {
@@ -147,9 +148,17 @@ fn described(args: &AddArgs) -> Result<(String, Value), Failure> {
     let names = |text: &str| -> Vec<String> {
         text.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     };
-    let whom = args.whom.as_deref().map(|whom| match (links, whom.contains('|')) {
-        (true, true) => {
-            let sides: Vec<Vec<String>> = whom.split('|').map(names).collect();
+    let sides = |whom: &str| -> Option<Vec<Vec<String>>> {
+        if whom.contains('|') {
+            return Some(whom.split('|').map(names).collect());
+        }
+        let named = names(whom);
+        let (these, others): (Vec<_>, Vec<_>) =
+            nodes.iter().map(Host::to_string).partition(|node| named.contains(node));
+        (!these.is_empty() && these.len() == named.len()).then(|| vec![these, others])
+    };
+    let whom = args.whom.as_deref().map(|whom| match (links, sides(whom)) {
+        (true, Some(sides)) => {
             let mut cut = Vec::new();
             for (at, side) in sides.iter().enumerate() {
                 for other in &sides[at + 1..] {
@@ -158,7 +167,7 @@ fn described(args: &AddArgs) -> Result<(String, Value), Failure> {
             }
             ("links", Value::Array(cut))
         }
-        (true, false) => ("grudge", whom.into()),
+        (true, None) => ("grudge", whom.into()),
         (false, _) => {
             let names = names(whom);
             ("who", if names.len() == 1 { names[0].as_str().into() } else { json!(names) })
@@ -328,6 +337,7 @@ mod tests {
         for (words, wanted) in [
             (&["partition", "n1,n2 | n3"][..], "{partition: {links: [[n1, n3], [n2, n3]]}}"),
             (&["partition", "n1|n2|n3"], "{partition: {links: [[n1, n2], [n1, n3], [n2, n3]]}}"),
+            (&["partition", "n2"], "{partition: {links: [[n2, n1], [n2, n3], [n2, n4], [n2, n5]]}}"),
             (&["partition"], "{partition: halves}"),
             (&["crash", "n1"], "{crash: n1}"),
             (&["crash", "n1,n2"], "{crash: [n1, n2]}"),
@@ -335,7 +345,7 @@ mod tests {
             (&["clock-jump", "n1", "--set", "by=2s"], "{clock-jump: {by: 2s, clocks: wall, who: n1}}"),
         ] {
             let line = Line::parse_from(["add"].iter().chain(words));
-            let (kind, value) = described(&line.add).unwrap();
+            let (kind, value) = described(&line.add, &scenario.node_names()).unwrap();
             let text = written(&json!({ kind: value }));
             assert_eq!(text, wanted);
             scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{words:?}: {error}"));

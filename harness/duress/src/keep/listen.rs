@@ -15,6 +15,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
 use super::known::Wanted;
+use crate::assemble;
 
 /// No line is longer, in bytes.
 const LONGEST: u64 = 1 << 20;
@@ -93,6 +94,7 @@ impl Listener {
                 json!({ "look": look, "violated": self.violated.load(Ordering::Relaxed) })
             }
             Wanted::Ask { op, who, node } => {
+                assemble::can_be_asked(&self.scenario, &op)?;
                 json!(self.wish(|answer| Wish::Ask { op, who, node, answer }).await??)
             }
             Wanted::Harm { fault: text, lasts } => {

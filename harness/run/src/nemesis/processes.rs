@@ -320,7 +320,7 @@ impl Nemesis {
     ) -> Found {
         let force = &force.processes;
         if let HostHarm::Slow(_) = harm {
-            return self.measure_shares(&in_force.resolved.hosts, force).await;
+            return self.measure_shares(&in_force.resolved.hosts, force, stage).await;
         }
         let mut found = Found::default();
         for host in &in_force.resolved.hosts {
@@ -431,7 +431,8 @@ impl Nemesis {
     }
 
     /// For which share of the time the processes of a fault's hosts run.
-    async fn measure_shares(self: &Arc<Self>, hosts: &[Host], force: &Force) -> Found {
+    async fn measure_shares(self: &Arc<Self>, hosts: &[Host], force: &Force, stage: Stage) -> Found {
+        let judged = |host, claim| if stage == Stage::End { self.or_excused(host, claim) } else { claim };
         let mut found = Found::default();
         for _ in 0..ATTEMPTS {
             let processes: Vec<_> = hosts.iter().map(|host| self.cluster.process(host)).collect();
@@ -442,7 +443,7 @@ impl Nemesis {
             found = Found::default();
             for (host, seen) in hosts.iter().zip(watched) {
                 if force.down().any(|down| down == host) {
-                    found.claim(self.measure_state(host, force));
+                    found.claim(judged(host, self.measure_state(host, force)));
                     continue;
                 }
                 found.figure("stopped_share", host, seen.stopped);
@@ -450,7 +451,7 @@ impl Nemesis {
                 let (stopped, used) = (seen.stopped * 100.0, seen.used * 100.0);
                 let words =
                     format!("{host} was stopped in {stopped:.0} % of the looks, and used {used:.0} % of a processor");
-                found.claim((words, slow::fits(&seen, force.share(host))));
+                found.claim(judged(host, (words, slow::fits(&seen, force.share(host)))));
             }
             if found.wrong.is_empty() {
                 break;
