@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
+use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::ptrace;
@@ -19,6 +20,9 @@ use crate::{ClockError, stub};
 
 /// No more instructions than this are stepped over: what is in a vDSO is shorter.
 const STEPS: usize = 20_000;
+/// So often a thread is asked at once whether it stands still, and from then on after a pause.
+const EAGER: u32 = 100;
+const PAUSE: Duration = Duration::from_micros(50);
 
 /// A process whose threads all stand still. Dropping it lets them go on.
 pub(crate) struct Stopped {
@@ -82,7 +86,9 @@ impl Stopped {
 
     /// Waits until a thread stands still that was told to. Returns whether it is still there.
     fn halted(&mut self, thread: i32) -> Result<bool, ClockError> {
-        match waitpid(Pid::from_raw(thread), Some(WaitPidFlag::__WALL)) {
+        match self.wait(thread) {
+            // It stays among the threads, to be let go after the others.
+            Ok(WaitStatus::StillAlive) => return Ok(false),
             Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(Errno::ESRCH | Errno::ECHILD) => {
                 self.threads.remove(&thread);
                 return Ok(false);
@@ -92,6 +98,26 @@ impl Stopped {
             Err(e) => return Err(ClockError::kernel("stop a thread", self.pid, e)),
         }
         Ok(true)
+    }
+
+    /// What a thread has to tell next. Of the first thread's death the kernel tells only when all others were waited for,
+    /// so a wait for that one might never end: it is asked again and again, and `StillAlive` means that it is dead.
+    fn wait(&self, thread: i32) -> nix::Result<WaitStatus> {
+        let id = Pid::from_raw(thread);
+        if thread != self.pid {
+            return waitpid(id, Some(WaitPidFlag::__WALL));
+        }
+        let mut looks = 0_u32;
+        loop {
+            // Before it is asked: who was dead then and has nothing to tell, will not have.
+            let dead = looks >= EAGER && is_dead(self.pid, thread);
+            match waitpid(id, Some(WaitPidFlag::__WALL | WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::StillAlive) if !dead && looks < EAGER => std::thread::yield_now(),
+                Ok(WaitStatus::StillAlive) if !dead => std::thread::sleep(PAUSE),
+                told => return told,
+            }
+            looks = looks.saturating_add(1);
+        }
     }
 
     /// Keeps a signal that a thread was about to get for when it goes on.
@@ -181,9 +207,13 @@ impl Stopped {
 
 impl Drop for Stopped {
     fn drop(&mut self) {
-        for (thread, signal) in &self.threads {
-            // One that is gone needn't be let go.
-            let _ = ptrace::detach(Pid::from_raw(*thread), *signal);
+        let first = self.threads.get_key_value(&self.pid);
+        for (thread, signal) in self.threads.iter().filter(|(thread, _)| **thread != self.pid).chain(first) {
+            let detach = || ptrace::detach(Pid::from_raw(*thread), *signal);
+            // One that doesn't stand still is about to, or dies. Until that is waited for, its parent can't learn of it.
+            if detach().is_err() && self.wait(*thread).is_ok() {
+                let _ = detach();
+            }
         }
     }
 }

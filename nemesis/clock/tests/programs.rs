@@ -376,3 +376,36 @@ fn a_program_that_bypasses_the_vdso_is_found_out() {
     assert_eq!(seen.last.of(Clock::Realtime).reads, 0);
     assert_eq!(seen.range(Clock::Realtime), (3_600 * SECOND, 3_600 * SECOND), "what it would be told");
 }
+
+/// The kernel tells of a first thread's death only when the others' has been taken notice of.
+#[test]
+fn a_process_with_threads_is_killed_while_it_is_skewed() {
+    if !has("cc") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = compiled(folder.path(), &[]);
+    for round in 0..60 {
+        let mut program = Program::start(Command::new(&path).arg("1"));
+        let (pid, (tell, ended)) = (program.pid(), std::sync::mpsc::channel());
+        let skewer = thread::spawn(move || {
+            let changes = [Change::Rate(500.0), Change::Reset].into_iter().cycle().take(1_000_000);
+            let error = changes.map(|change| skew(pid, &[(Clock::Realtime, change)])).find_map(Result::err);
+            // It is still there to trace what it has not let go.
+            let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+            let status = |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("status")).ok();
+            let others = threads.filter(|thread| thread.file_name() != pid.to_string().as_str());
+            let held = others.filter_map(status).filter(|status| !status.contains("TracerPid:\t0\n")).count();
+            tell.send((error, held))
+        });
+        thread::sleep(Duration::from_micros(500 + 97 * round));
+        program.child.kill().expect("it is killed");
+        let Ok((error, held)) = ended.recv_timeout(Duration::from_secs(30)) else {
+            // Whoever waited for it would wait for ever, too.
+            std::mem::forget(program);
+            panic!("round {round}: the skew never came to an end");
+        };
+        assert!(error.is_some() && held == 0, "round {round}: {error:?}, {held} threads are still traced");
+        let _ = skewer.join();
+    }
+}
