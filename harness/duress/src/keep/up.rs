@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use duress_checkers::{Report, Results, Verdict};
+use duress_checkers::{Class, Report, Results, Verdict};
 use duress_local::Identity;
 use duress_report::terminal;
 use duress_scenario::{Faults, Scenario};
@@ -161,7 +161,6 @@ fn start(directory: &RunDir, name: &str, world: &str) -> Result<Kept, Failure> {
             return Ok(kept);
         }
         if let Some(status) = keeper.try_wait().map_err(failed)? {
-            kept.forget()?;
             let mut said = Vec::new();
             log.rewind().and_then(|()| log.read_to_end(&mut said)).map_err(failed)?;
             kept.forget()?;
@@ -225,11 +224,13 @@ fn record(directory: &RunDir) -> String {
 }
 
 /// The exit code of its end. Who takes down a cluster of which little was asked has done nothing wrong; who did harm that
-/// wasn't proven knows nothing.
+/// wasn't proven knows nothing, nor one whose judge gave up or failed.
 fn ending(results: &Results) -> ExitCode {
     let unproven = |report: &Report| report.figures.get("unproven").is_some_and(|faults| *faults > 0.0);
+    let in_doubt =
+        |report: &Report| unproven(report) || report.gave_up() || report.class == Some(Class::Infrastructure);
     match results.verdict {
-        Verdict::Unknown if !results.reports.iter().any(unproven) => ExitCode::SUCCESS,
+        Verdict::Unknown if !results.reports.iter().any(in_doubt) => ExitCode::SUCCESS,
         verdict => exit::of(verdict),
     }
 }
@@ -350,4 +351,25 @@ pub(crate) fn scenario(which: &Which) -> Result<(Kept, Scenario), Failure> {
     let kept = which.cluster()?;
     let scenario = options::stored(&kept.run()?)?;
     Ok((kept, scenario))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_that_little_was_asked_is_no_reason_for_doubt() {
+        let ends = |class, figure: Option<&str>| {
+            let mut report = Report::unknown("judge", class, "Nobody knows.");
+            if let Some(figure) = figure {
+                report.figure(figure, 1.0);
+            }
+            ending(&Results::of(vec![report]))
+        };
+        let unknown = exit::of(Verdict::Unknown);
+        assert_eq!(ends(Class::Inconclusive, None), ExitCode::SUCCESS);
+        assert_eq!(ends(Class::Inconclusive, Some("unproven")), unknown);
+        assert_eq!(ends(Class::Inconclusive, Some(Report::GIVEN_UP)), unknown);
+        assert_eq!(ends(Class::Infrastructure, None), unknown);
+    }
 }
