@@ -254,7 +254,9 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     }
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    // Below the ports that the kernel hands out: one of those might be gone before the server has it.
+    let mut ports = 30_000 + (std::process::id() % 2_000) as u16..32_768;
+    let port = ports.find(|port| std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()).unwrap();
     fs::create_dir(at("tmp")).unwrap();
     prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
     // Only root has that folder, and only root's server wants it.

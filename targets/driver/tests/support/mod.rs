@@ -7,11 +7,12 @@
 #![allow(dead_code, reason = "each test program uses a part of this")]
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use duress_driver::client::Client;
@@ -164,10 +165,14 @@ impl Protocol for Toy {
     }
 }
 
-/// Addresses on the loopback that nobody listened on a moment ago.
+/// Addresses on the loopback that stay free, also while their node is dead: the host is this process's own, and the
+/// ports are below those that the kernel hands out to whoever asks for any.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let listeners: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap()).collect()
+    static NEXT: AtomicU16 = AtomicU16::new(20_000);
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let next = |_| SocketAddr::from(([127, 64 + high, middle, low], NEXT.fetch_add(1, Ordering::Relaxed)));
+    // Somebody may listen on all hosts.
+    (0..count + 100).map(next).filter(|address| TcpStream::connect(address).is_err()).take(count).collect()
 }
 
 /// Where the nodes of a test cluster are.

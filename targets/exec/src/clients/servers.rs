@@ -1,8 +1,9 @@
 //! Real servers on this machine, for tests.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use duress_history::{Function, Op, Value};
@@ -39,9 +40,15 @@ impl Server {
     }
 }
 
-/// An address on this machine at which nobody listens.
+/// An address on this machine at which nobody listens. Servers take seconds until they do, so it is below the ports that
+/// the kernel hands out meanwhile; the next few are left to servers that take those, too.
 pub(crate) fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).unwrap()
+    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    let next = |_| {
+        let port = 10_000 + (std::process::id() * 196 + TAKEN.fetch_add(4, Ordering::Relaxed)) % 10_000;
+        SocketAddr::from(([127, 0, 0, 1], port as u16))
+    };
+    (0..100).map(next).find(|address| TcpStream::connect(address).is_err()).expect("a free port")
 }
 
 impl Drop for Server {
