@@ -95,16 +95,17 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
     }
     let (code, text) = said(&["cleanup"], journal);
     assert_eq!((code, text.matches("is at work").count()), (Some(0), 2), "{text}");
-    // Both stand still first, so that neither sees the other one go.
+    // Both stand still first, so that neither sees the other one go. The keeper goes first: were it orphaned, the
+    // kernel would have it go on.
     let keeper = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", doomed.pid())).unwrap();
-    let both = [doomed.0.id() as i32, keeper.trim().parse().unwrap()].map(Pid::from_raw);
+    let both = [keeper.trim().parse().unwrap(), doomed.0.id() as i32].map(Pid::from_raw);
     for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
         both.iter().for_each(|pid| kill(*pid, signal).unwrap());
     }
     drop(doomed);
     eventually("the keeper is gone", || {
-        std::fs::read_to_string(format!("/proc/{}/stat", both[1])).is_ok_and(|stat| stat.contains(") Z"))
-            || kill(both[1], None).is_err()
+        std::fs::read_to_string(format!("/proc/{}/stat", both[0])).is_ok_and(|stat| stat.contains(") Z"))
+            || kill(both[0], None).is_err()
     });
     assert!(skewed(&victim, journal), "nobody was left to reset it");
 
