@@ -155,18 +155,17 @@ fn what_is_asked_by_hand_and_the_workload_are_judged_each_as_what_they_are() {
     assert!(desk.says(&["down"]).contains("VALID: "));
 }
 
-#[test]
-fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
-    if !can_run() {
-        return;
-    }
-    let _alone = one_at_a_time();
-    let desk = Desk::new();
-    let mark = format!("DURESS_TEST_FAILS={}", std::process::id());
+/// What is said of a cluster that failed.
+const FAILED: &str = "its run could not be carried out";
+
+/// Has a cluster kept in the background and used, and then fail.
+fn fails(desk: &Desk, options: &[&str], used: impl FnOnce()) {
+    let mark = format!("DURESS_TEST_FAILS={}", desk.0.path().display());
     let (name, value) = mark.split_once('=').unwrap();
-    let mut up = desk.command(&["up", "-d", "--nodes", "1"]);
+    let mut up = desk.command(&[&["up", "-d"], options].concat());
     up.env(name, value);
     assert!(finish(up, Duration::from_secs(120)).status.success());
+    used();
     // All but the keeper, who is left to judge what there is.
     for id in marked(&mark) {
         let words = std::fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
@@ -174,13 +173,45 @@ fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
             let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(id), Signal::SIGKILL);
         }
     }
-    let told = "its run could not be carried out";
-    eventually(Duration::from_secs(60), || desk.says(&["ps"]), |ps| ps.contains(told));
+    eventually(Duration::from_secs(60), || desk.says(&["ps"]), |ps| ps.contains(FAILED));
+}
+
+#[test]
+fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
+    if !can_run() {
+        return;
+    }
+    let _alone = one_at_a_time();
+    let desk = Desk::new();
+    fails(&desk, &["--nodes", "1"], || {});
     let (code, refused) = desk.ends(&["kv", "get", "x"]);
-    assert!(code == Some(255) && refused.contains(told), "{refused}");
+    assert!(code == Some(255) && refused.contains(FAILED), "{refused}");
     let (code, down) = desk.ends(&["down"]);
-    assert!(code == Some(2) && down.contains(told), "{down}");
+    assert!(code == Some(2) && down.contains(FAILED), "{down}");
     assert!(desk.says(&["down"]).contains("there is none"));
+}
+
+#[test]
+fn a_promise_that_was_broken_before_a_cluster_failed_is_told() {
+    if !can_run() {
+        return;
+    }
+    let _alone = one_at_a_time();
+    let desk = Desk::new();
+    let options =
+        ["--nodes", "2", "--target", "quorum", "--set", "target.read_quorum=1", "--set", "target.write_quorum=1"];
+    fails(&desk, &options, || {
+        desk.says(&["fault", "add", "partition", "n1 | n2"]);
+        for words in [&["kv", "put", "x", "7", "--node", "n1"][..], &["kv", "get", "x", "--node", "n2"]] {
+            eventually(Duration::from_secs(20), || desk.ends(words), |(code, _)| *code == Some(0));
+        }
+        // The history is written a moment later.
+        let history = desk.0.path().join("duress-runs/quorum-register/latest/history.jsonl");
+        let answers = || std::fs::read_to_string(&history).unwrap().matches(r#""outcome":"ok""#).count();
+        eventually(Duration::from_secs(20), answers, |answers| *answers >= 2);
+    });
+    let (code, down) = desk.ends(&["down"]);
+    assert!(code == Some(1) && down.contains("INVALID") && down.contains(FAILED), "{down}");
 }
 
 /// How often the keeper is killed at some moment.

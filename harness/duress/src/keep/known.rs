@@ -6,6 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use duress_checkers::Results;
 use duress_history::{Host, Op};
 use duress_local::{Identity, Life};
 use serde::de::DeserializeOwned;
@@ -159,12 +160,17 @@ impl Kept {
 
     /// Whether its run was carried out: only then is it written down how it ended.
     pub(crate) fn came_to_its_end(&self) -> bool {
-        self.directory.join("run.json").is_file()
+        self.run().is_ok_and(|run| run.ended().is_file())
+    }
+
+    /// How it was judged, if it was: also a run that was not carried out is.
+    pub(crate) fn results(&self) -> Option<Results> {
+        serde_json::from_slice(&std::fs::read(self.run().ok()?.results()).ok()?).ok()
     }
 
     /// What became of it, if it is not up.
     pub(crate) fn fate(&self) -> String {
-        let what = match (self.came_to_its_end(), self.directory.join("results.json").is_file()) {
+        let what = match (self.came_to_its_end(), self.results().is_some()) {
             (true, _) => "it has ended; its run is in",
             (false, true) => "its run could not be carried out; see duress.log in",
             (false, false) => "whoever kept it was killed, and all of it went, too; what happened until then is in",

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Read, Seek};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
@@ -269,11 +269,11 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
             }
         }
         let results = if was_up && kept.came_to_its_end() {
-            results(&kept.directory)
+            kept.results()
         } else {
-            // Nobody judged it, or not all of it.
             kept.forget()?;
-            None
+            // Nobody judged it, or not all of it: only a promise that is broken stays so.
+            kept.results().filter(|results| results.verdict == Verdict::Invalid)
         };
         let own = results.as_ref().map_or(exit::of(Verdict::Unknown), ending);
         // What is broken counts most.
@@ -285,9 +285,11 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     let object = |(kept, results): &(Kept, Option<Results>)| json!({ "name": kept.name, "run": kept.directory.to_string_lossy(), "verdict": results.as_ref().map(|results| results.verdict) });
     args.form.tell("down", json!({ "clusters": ended.iter().map(object).collect::<Vec<_>>() }), || {
         for (kept, results) in &ended {
-            match results {
-                Some(results) => print!("{}", terminal::summary(results, &[], None, out::options())),
-                None => println!("{}: {}", kept.name, kept.fate()),
+            if let Some(results) = results {
+                print!("{}", terminal::summary(results, &[], None, out::options()));
+            }
+            if results.is_none() || !kept.came_to_its_end() {
+                println!("{}: {}", kept.name, kept.fate());
             }
             println!("{} is down; what happened is in {}", kept.name, kept.directory.display());
         }
@@ -296,10 +298,6 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
         }
     })?;
     Ok(code)
-}
-
-fn results(directory: &Path) -> Option<Results> {
-    serde_json::from_slice(&std::fs::read(directory.join("results.json")).ok()?).ok()
 }
 
 pub(crate) fn ps(form: &Form) -> Result<ExitCode, Failure> {
