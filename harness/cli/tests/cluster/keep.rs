@@ -202,13 +202,21 @@ fn a_promise_that_was_broken_before_a_cluster_failed_is_told() {
         ["--nodes", "2", "--target", "quorum", "--set", "target.read_quorum=1", "--set", "target.write_quorum=1"];
     fails(&desk, &options, || {
         desk.says(&["fault", "add", "partition", "n1 | n2"]);
-        for words in [&["kv", "put", "x", "7", "--node", "n1"][..], &["kv", "get", "x", "--node", "n2"]] {
-            eventually(Duration::from_secs(20), || desk.ends(words), |(code, _)| *code == Some(0));
-        }
+        // On a busy machine a client may turn to the other node; then the next value is tried.
+        let mut writes = 0;
+        let stale = || {
+            writes += 1;
+            let value = writes.to_string();
+            let (put, _) = desk.ends(&["kv", "put", "x", &value, "--node", "n1"]);
+            let (get, read) = desk.ends(&["kv", "get", "x", "--node", "n2"]);
+            put == Some(0) && get == Some(0) && !read.starts_with(&value)
+        };
+        eventually(Duration::from_secs(20), stale, |stale| *stale);
         // The history is written a moment later.
         let history = desk.0.path().join("duress-runs/quorum-register/latest/history.jsonl");
-        let answers = || std::fs::read_to_string(&history).unwrap().matches(r#""outcome":"ok""#).count();
-        eventually(Duration::from_secs(20), answers, |answers| *answers >= 2);
+        let answer = |line: &&str| line.contains(r#""type":"complete""#) && line.contains(r#""key":"x""#);
+        let answers = || std::fs::read_to_string(&history).unwrap().lines().filter(answer).count();
+        eventually(Duration::from_secs(20), answers, |answers| *answers >= 2 * writes);
     });
     let (code, down) = desk.ends(&["down"]);
     assert!(code == Some(1) && down.contains("INVALID") && down.contains(FAILED), "{down}");
