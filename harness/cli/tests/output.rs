@@ -22,6 +22,12 @@ fn to_full_disk(args: &[&str]) -> Output {
 }
 
 #[test]
+fn lists_are_not_padded_in_a_pipe() {
+    let listed = String::from_utf8(duress(&["list"]).output().unwrap().stdout).unwrap();
+    assert!(listed.contains("register") && !listed.contains(" \n"), "{listed}");
+}
+
+#[test]
 fn nobody_panics_where_nobody_reads() {
     for args in [&["list"][..], &["list", "--json"], &["schedule", "--seed", "1"], &["--help"]] {
         let (reader, writer) = std::io::pipe().unwrap();

@@ -147,7 +147,10 @@ impl List {
         if let Some(width) = out::options().width {
             table.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
         }
-        format!("{}\n{table}", self.title)
+        // The last column is padded, too, which in a pipe makes every line as long as the longest.
+        let table = table.to_string();
+        let lines = std::iter::once(&*self.title).chain(table.lines().map(str::trim_end));
+        lines.collect::<Vec<_>>().join("\n")
     }
 
     fn json(&self) -> Value {

@@ -4,6 +4,7 @@
 //! operation, unless it didn't answer as it should: then it is killed, so that no answer can be taken for
 //! another's.
 
+use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,13 +15,16 @@ use serde::{Deserialize, Deserializer, Serialize};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Answer;
 use crate::plan;
 
 /// What a program's first answer may take in addition: it has to start.
 const START: Duration = Duration::from_secs(3);
+/// And what it may take if the program has not even read the question by then. Were it killed, the next one would
+/// be no faster.
+const SLOW_START: Duration = Duration::from_secs(30);
 /// No answer may be longer, in bytes.
 const LONGEST: u64 = 16 << 20;
 
@@ -85,7 +89,7 @@ impl Programs {
     pub(crate) async fn ask(&self, who: Asker, op: &Op, node: usize) -> Answer {
         let Some(node) = self.nodes.get(node) else { return Answer::failed("no-such-node") };
         let idle = node.idle().pop();
-        let within = if idle.is_some() { self.timeout } else { self.timeout.saturating_add(START) };
+        let (new, began) = (idle.is_none(), Instant::now());
         let mut talk = match idle.map_or_else(|| node.start(), Ok) {
             Ok(talk) => talk,
             Err(e) => {
@@ -98,19 +102,30 @@ impl Programs {
             return Answer::failed("not-json");
         };
         line.push(b'\n');
-        let answer = match timeout(within, talk.exchange(&line)).await {
-            Err(_) => {
-                eprintln!("no answer to {op} within {} ms; the client is killed", within.as_millis());
+        let input = new.then(|| talk.asks.as_fd().try_clone_to_owned().ok());
+        let overdue = async {
+            if let Some(input) = input {
+                started(input, START, SLOW_START).await;
+            }
+            sleep(self.timeout).await;
+        };
+        let exchanged = tokio::select! {
+            biased;
+            exchanged = talk.exchange(&line) => exchanged,
+            () = overdue => {
+                eprintln!("no answer to {op} within {} ms; the client is killed", began.elapsed().as_millis());
                 return Answer::unknown("client-silent");
             }
-            Ok(Err(e)) => {
+        };
+        let answer = match exchanged {
+            Err(e) => {
                 let status = timeout(Duration::from_millis(200), talk.child.wait()).await;
                 let how =
                     status.map_or(e.to_string(), |status| status.map_or_else(|e| e.to_string(), |s| s.to_string()));
                 eprintln!("the client ended ({how}) instead of answering {op}");
                 return Answer::unknown("client-died");
             }
-            Ok(Ok(answer)) => answer,
+            Ok(answer) => answer,
         };
         match self.read(op, &answer) {
             Ok(answer) => {
@@ -144,6 +159,16 @@ impl Programs {
             (Outcome::Info, _) => Answer::unknown(error.unwrap_or("unknown".into())),
         };
         Ok(answer.by(by, term))
+    }
+}
+
+/// Gives a new program its time to start: `least`, and up to `most` while something is unread in the pipe to it.
+async fn started(input: Option<OwnedFd>, least: Duration, most: Duration) {
+    let deadline = Instant::now() + most;
+    sleep(least).await;
+    let Some(input) = input else { return };
+    while Instant::now() < deadline && rustix::io::ioctl_fionread(&input).is_ok_and(|unread| unread > 0) {
+        sleep(Duration::from_millis(50)).await;
     }
 }
 
@@ -212,7 +237,7 @@ mod tests {
             (answer(r#"{"type": "ok", "value": 3, "node": "n9"}"#), Unknown, Some("client-nonsense"), Value::Nil),
             (answer("connected"), Unknown, Some("client-nonsense"), Value::Nil),
             ("read -r q; exit 3".into(), Unknown, Some("client-died"), Value::Nil),
-            ("exec sleep 100".into(), Unknown, Some("client-silent"), Value::Nil),
+            ("read -r q; exec sleep 100".into(), Unknown, Some("client-silent"), Value::Nil),
         ] {
             let times = if error == Some("client-silent") { 1 } else { 2 };
             for answered in asked(&script, times) {
@@ -226,6 +251,21 @@ mod tests {
             programs.ask(Asker { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
         });
         assert_eq!(reply.disposition, Disposition::Fail, "what was never sent did not happen");
+    }
+
+    #[test]
+    fn a_client_that_is_slow_to_start_is_waited_for() {
+        let script = r#"sleep 6; read -r q; echo '{"type": "ok", "value": 3}'"#;
+        assert_eq!(asked(script, 1), [(Disposition::Ok, None, Value::Int(3))]);
+    }
+
+    #[test]
+    fn a_client_that_never_reads_is_not_waited_for_for_ever() {
+        let (_reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, b"a question\n").unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let start = started(Some(writer.into()), Duration::ZERO, Duration::from_millis(100));
+        assert!(runtime.block_on(async { timeout(Duration::from_secs(60), start).await }).is_ok());
     }
 
     #[test]
