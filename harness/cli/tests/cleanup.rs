@@ -118,7 +118,9 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
     assert!(!skewed(&victim, journal));
     assert!(skewed(&other, journal), "that of a living controller stays");
     let (code, text) = said(&["cleanup"], journal);
-    assert!(code == Some(0) && !text.contains("undone") && text.contains("nothing is left"), "{text}");
+    // Processes are looked for on the whole machine, where somebody else's controller may just have died.
+    let nothing = text.contains("nothing is left") || text.contains("undone: process");
+    assert!(code == Some(0) && !text.contains("undone: skewed") && nothing, "{text}");
     drop(healthy);
     eventually("the other is true again", || !skewed(&other, journal));
 }

@@ -118,7 +118,9 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     }
     let cleanup = finish(duress(&["cleanup", "--dry-run"]), Duration::from_secs(20));
     let said = String::from_utf8_lossy(&cleanup.stdout);
-    assert!(cleanup.status.success() && !said.contains("would undo: process"), "{said}");
+    // It looks at the whole machine, where somebody else's controller may just have died.
+    let ours = |line: &str| line.contains("would undo: process") && line.contains(out.path().to_str().unwrap());
+    assert!(cleanup.status.success() && !said.lines().any(ours), "{said}");
     // The next run is as if nothing had been.
     let mut command = duress(&["run", "--nodes", "3", "--time", "2s", "--faults", "none"]);
     command.arg("--out").arg(out.path().join("next"));

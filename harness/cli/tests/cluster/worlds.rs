@@ -292,7 +292,8 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let run = std::thread::spawn(move || said(finish(command, BOUND)));
     let log = folder.path().join("runs/paxos-register/latest/duress.log");
     let logged = |what: &str| fs::read_to_string(&log).is_ok_and(|log| log.contains(what));
-    eventually(Duration::from_secs(30), || logged("wall clock of n3"), |up| *up);
+    eventually(BOUND, || logged("wall clock of n3") || run.is_finished(), |up| *up);
+    assert!(!run.is_finished(), "it ended too soon: {:?}", run.join());
     std::thread::sleep(Duration::from_secs(2));
     let numbers = fs::read_to_string(at("numbers")).unwrap();
     kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
