@@ -7,8 +7,11 @@
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::process::Command;
+
+use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use crate::world::on_the_path;
 
@@ -122,14 +125,13 @@ impl Carried {
 
 /// Without what only debuggers read, where somebody can take that away: it is more than half.
 fn stripped() -> Option<Vec<u8>> {
-    let path = std::env::temp_dir().join(format!("duress-stripped-{}", std::process::id()));
-    // As others see it.
-    let own = format!("/proc/{}/exe", std::process::id());
-    let done = Command::new("strip").arg("-o").arg(&path).arg(own).output();
-    let bytes = fs::read(&path).ok();
-    // There may be none.
-    let _ = fs::remove_file(&path);
-    bytes.filter(|_| done.is_ok_and(|output| output.status.success()))
+    // In memory, so that a kill leaves no file behind.
+    let memory = memfd_create("duress-stripped", MFdFlags::MFD_CLOEXEC).ok()?;
+    // As others see them.
+    let own = format!("/proc/{}", std::process::id());
+    let path = format!("{own}/fd/{}", memory.as_raw_fd());
+    let done = Command::new("strip").args(["-o", &path, &format!("{own}/exe")]).output().ok()?;
+    fs::read(&path).ok().filter(|bytes| done.status.success() && !bytes.is_empty())
 }
 
 /// Where a program header of ELF for 64 bits says at which byte of the file its segment is (`p_offset`).

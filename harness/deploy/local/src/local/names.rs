@@ -24,9 +24,9 @@ impl Names {
     /// # Errors
     /// If it can't be made or mounted; then names can't be looked up, and nothing is left.
     pub(super) fn publish<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<Names> {
-        let path = nameless();
-        // Nobody else's file is ever written to.
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+        // Only what has a name can be mounted. The sandbox has shared memory of its own, so that name is not left
+        // behind by a kill before it is removed.
+        let (path, file) = create(Path::new("/dev/shm")).or_else(|_| create(&env::temp_dir()))?;
         let mut names = Names(file);
         let nothing = None::<&str>;
         let mounted =
@@ -48,10 +48,11 @@ impl Names {
     }
 }
 
-/// A path that is free. Process numbers repeat from sandbox to sandbox, times hardly do.
-fn nameless() -> PathBuf {
+/// A new file in a folder. Process numbers repeat from sandbox to sandbox, times hardly do.
+fn create(folder: &Path) -> io::Result<(PathBuf, File)> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let name = format!("duress-hosts-{}-{}", process::id(), now.as_nanos());
-    let folder = env::temp_dir();
-    if folder.is_dir() { folder.join(name) } else { Path::new("/dev/shm").join(name) }
+    let path = folder.join(format!("duress-hosts-{}-{}", process::id(), now.as_nanos()));
+    // Nobody else's file is ever written to.
+    let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+    Ok((path, file))
 }

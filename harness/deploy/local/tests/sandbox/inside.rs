@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, UdpSocket};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -136,6 +137,9 @@ fn wait_for_interrupt() -> ExitCode {
 fn hosts() {
     let names = ["n1", "n2", "client-1"];
     let local = local(&names);
+    // The file of their names was never anywhere where a kill could have left it.
+    let device = |path: &str| fs::metadata(path).expect("it is there").dev();
+    assert_eq!(device("/etc/hosts"), device("/dev/shm"));
     assert_eq!(local.hosts().collect::<Vec<_>>(), names);
     assert_eq!(local.address("client-1"), Some(Ipv4Addr::new(10, 86, 0, 3)));
     assert_eq!(local.address("n9"), None);
