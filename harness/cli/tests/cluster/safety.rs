@@ -149,3 +149,16 @@ fn a_kill_while_it_waits_for_its_own_disks_leaves_nothing_behind() {
     let left = || all.iter().filter(|(pid, start)| started(*pid).as_ref() == Some(start)).collect::<Vec<_>>();
     eventually(Duration::from_secs(15), left, Vec::is_empty);
 }
+
+#[test]
+fn a_run_can_be_kept_in_shared_memory_though_the_sandbox_has_its_own() {
+    let _others = beside_others();
+    if !can_run() {
+        return;
+    }
+    let out = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut command = duress(&["run", "--nodes", "1", "--rate", "200", "--time", "2s", "--faults", "none"]);
+    command.arg("--out").arg(out.path());
+    let output = finish(command, Duration::from_secs(60));
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+}

@@ -2,7 +2,9 @@
 #![expect(unsafe_code, reason = "fork, exit without unwinding, a signal handler and raw descriptors")]
 
 use std::fs::{self, File};
-use std::os::fd::{AsFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_backend::Network;
@@ -46,7 +48,8 @@ pub fn prepare_inside(network: Network) -> Result<(), DeployError> {
         return Err(DeployError::NotInSandbox(format!("it is process {pid}, not the first of a PID namespace")));
     }
     mount_fresh_proc()?;
-    mount_own_shared_memory();
+    // Where there is no such directory, or the kernel refuses, programs see what they always see.
+    let _ = mount_own_shared_memory();
     let threads = fs::read_dir("/proc/self/task").map_err(|e| DeployError::kernel("read the new /proc", e))?.count();
     if threads != 1 {
         return Err(DeployError::NotInSandbox(format!("it has {threads} threads already; this must come first")));
@@ -86,10 +89,20 @@ fn mount_fresh_proc() -> Result<(), DeployError> {
         .map_err(|e| DeployError::kernel("mount a fresh /proc in the sandbox", e).advise(advice::mount_proc(e)))
 }
 
-/// What programs share by name goes with the sandbox: one that is killed leaves it behind.
-fn mount_own_shared_memory() {
-    // Where there is no such directory, or the kernel refuses, programs see what they always see.
-    let _ = mount(Some("tmpfs"), "/dev/shm", Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"));
+/// What programs share by name goes with the sandbox: one that is killed leaves it behind. Folders that are there stay
+/// in sight: they are no shared memory, and the run's directory may be in one.
+fn mount_own_shared_memory() -> io::Result<()> {
+    let (shared, nothing) = (Path::new("/dev/shm"), None::<&str>);
+    let covered = File::open(shared)?;
+    mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"))?;
+    for entry in fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?.flatten() {
+        let place = shared.join(entry.file_name());
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::create_dir(&place).is_ok() {
+            // Somebody else's may be gone by now.
+            let _ = mount(Some(&entry.path()), &place, nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing);
+        }
+    }
+    Ok(())
 }
 
 /// Puts /dev/null in the place of the lifeline, which is init's alone.
