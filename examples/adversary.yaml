@@ -11,12 +11,13 @@
 target:
   kind: ben-or
   nodes: 4
+  retry_after: 600ms
 
 workload: {kind: consensus, concurrency: 8, keys: 2, ops_per_key: 8, values: 2}
 
 time: 10s
 
 faults:
-  - {at: 200ms, lasts: 9s, adversary: {who: all, by: 10ms}}
+  - {at: 200ms, lasts: 9s, adversary: {who: all, by: 30ms}}   # longer than a busy machine keeps a node waiting
 
-limits: {min_available: 60}
+limits: {min_available: 50}

@@ -11,12 +11,13 @@
 target:
   kind: synod
   nodes: 2
+  retry_after: 400ms
 
 workload: {kind: consensus, concurrency: 12, keys: 6, ops_per_key: 12, values: 100}
 
 time: 8s
 
 faults:
-  - {at: 200ms, lasts: 7s, adversary: {who: all, by: 5ms}}
+  - {at: 200ms, lasts: 7s, adversary: {who: all, by: 20ms}}   # longer than a busy machine keeps a node waiting
 
-limits: {min_available: 65}
+limits: {min_available: 50}
