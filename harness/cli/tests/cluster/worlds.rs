@@ -221,7 +221,7 @@ fn virtual_machines_are_hosts_like_others() {
     command.args(["--set", "target.nodes=1", "--set", "target.quorum=1", "--faults", "pause", "--out"]).arg(&out);
     // On busy processors a write takes it seconds: with the usual timeout too few are answered for a verdict.
     command.args(["--set", "target.client.timeout=20s"]);
-    command.args(["--set", "target.ready.within=2m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
+    command.args(["--set", "target.ready.within=4m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
     let (code, words) = said(finish(command, BOUND));
     assert!(code == Some(0), "{words}");
 }
