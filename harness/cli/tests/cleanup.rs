@@ -1,19 +1,21 @@
 //! `duress cleanup` and `duress doctor`: what dead controllers left is undone, and nothing else.
 
+use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_local::{Identity, MARK};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Whatever is left behind is found by every `cleanup`, also by that of another test.
-fn alone() -> MutexGuard<'static, ()> {
-    static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+/// Whatever is left behind is found by every `cleanup` on the machine, also by that of another checkout's tests. So
+/// tests that leave or end processes hold a lock on /proc, which they all share.
+fn alone() -> File {
+    let processes = File::open("/proc").unwrap();
+    processes.lock().unwrap();
+    processes
 }
 
 /// A process that is killed at the end.
