@@ -20,6 +20,7 @@
 
 mod budget;
 mod check;
+mod coverage;
 pub mod engine;
 pub mod faults;
 pub mod generate;
@@ -43,6 +44,7 @@ use std::sync::OnceLock;
 
 pub use budget::Budget;
 pub use check::{Initial, Judge, Part, Settings, check_all, judge, unfinished};
+pub use coverage::Coverage;
 pub use duress_transactions as transactions;
 pub use orders::DeadEnd;
 pub use report::{Bar, Class, Drawing, Report, Results, Table, Verdict};

@@ -1,0 +1,1 @@
+//! The built-in clients read real servers' replies correctly.

@@ -1,0 +1,1 @@
+//! Clock faults reach every process of a host and leave timed waits intact.

@@ -1,0 +1,1 @@
+//! Compose files are run as the Compose specification defines them.

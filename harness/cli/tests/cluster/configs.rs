@@ -1,0 +1,1 @@
+//! `duress validate` reads configuration files as their own products do.

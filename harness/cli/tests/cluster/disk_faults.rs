@@ -1,0 +1,1 @@
+//! Disk faults behave like real file systems and last as long as scheduled.

@@ -1,0 +1,1 @@
+//! `duress maelstrom` gives the results that Maelstrom gives.

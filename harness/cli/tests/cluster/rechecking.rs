@@ -1,0 +1,1 @@
+//! Checking a stored run gives one result, whatever the output options.

@@ -1,0 +1,1 @@
+//! A valid verdict covers only what was examined.
