@@ -55,6 +55,12 @@ pub trait Generator: Send {
     fn finale(&self) -> Vec<FinalOp> {
         Vec::new()
     }
+
+    /// The operation that continues a final operation on the same `node`, for reads that take several requests.
+    /// Called with each completion of the final phase. Every such chain must end with `None`.
+    fn follow_up(&mut self, _node: usize, _completion: &Completion) -> Option<Op> {
+        None
+    }
 }
 
 impl<G: Generator + ?Sized> Generator for Box<G> {
@@ -68,5 +74,9 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn finale(&self) -> Vec<FinalOp> {
         (**self).finale()
+    }
+
+    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+        (**self).follow_up(node, completion)
     }
 }

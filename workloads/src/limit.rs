@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_history::Completion;
+use duress_history::{Completion, Op};
 use duress_seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Slot};
@@ -66,6 +66,10 @@ impl<G: Generator> Generator for Stagger<G> {
     fn finale(&self) -> Vec<FinalOp> {
         self.inner.finale()
     }
+
+    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+        self.inner.follow_up(node, completion)
+    }
 }
 
 /// Ends every slot at a given time.
@@ -98,6 +102,10 @@ impl<G: Generator> Generator for TimeLimit<G> {
 
     fn finale(&self) -> Vec<FinalOp> {
         self.inner.finale()
+    }
+
+    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+        self.inner.follow_up(node, completion)
     }
 }
 
@@ -136,5 +144,9 @@ impl<G: Generator> Generator for OpLimit<G> {
 
     fn finale(&self) -> Vec<FinalOp> {
         self.inner.finale()
+    }
+
+    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+        self.inner.follow_up(node, completion)
     }
 }

@@ -369,7 +369,14 @@ async fn finale(
     for (number, FinalOp { node, op }) in operations.into_iter().enumerate() {
         let clients = clients.clone();
         let mut seat = clients.extra_seat(number, node);
-        asked.spawn(async move { clients.perform(&mut seat, op).await });
+        let generator = generator.clone();
+        asked.spawn(async move {
+            let mut next = Some(op);
+            while let Some(op) = next {
+                let completion = clients.perform(&mut seat, op).await;
+                next = generator.lock().unwrap_or_else(std::sync::PoisonError::into_inner).follow_up(node, &completion);
+            }
+        });
         // As many at a time as in the main phase.
         if asked.len() >= plan.course.concurrency.max(1) {
             asked.join_next().await;
