@@ -1,6 +1,5 @@
 //! Programs as a target: its facts, and how its nodes and their clients are started.
 
-use std::borrow::Cow;
 use std::fs;
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -12,38 +11,12 @@ use duress_plug::{Facts, Group, Opt, Opts, Problem, Target};
 
 use crate::attendant::{self, Attendant};
 use crate::options::OPTIONS;
-use crate::plan::{self, Asking};
+use crate::plan;
 use crate::starts::STARTS;
 use crate::{clients, start};
 
 /// Any program.
 pub(crate) struct Exec;
-
-/// What a workload may ask of a client that says what it knows.
-const OPERATIONS: &[&str] = &[
-    "read",
-    "write",
-    "cas",
-    "add",
-    "remove",
-    "get",
-    "put",
-    "append",
-    "enqueue",
-    "dequeue",
-    "drain",
-    "acquire",
-    "renew",
-    "release",
-    "txn",
-    "transfer",
-    "generate",
-    "increment",
-    "decrement",
-    "send",
-    "poll",
-    "list",
-];
 
 impl Target for Exec {
     fn name(&self) -> &'static str {
@@ -83,28 +56,7 @@ pub(crate) fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Resu
         let message = format!("target.quorum ({quorum}) is more than there are nodes ({count})");
         return Err(Problem::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
     }
-    // Which operations there are is known only where they are declared.
-    let (functions, open): (Cow<'static, [&'static str]>, bool) = match &clients.asking {
-        Asking::Http { requests, .. } => {
-            let declared = |name: &&&str| requests.iter().any(|(known, _)| known == *name);
-            (OPERATIONS.iter().filter(declared).copied().collect(), false)
-        }
-        Asking::Zookeeper(language) | Asking::Amqp(language) | Asking::Nats(language) => {
-            (OPERATIONS.iter().filter(|name| **name != "txn" && language.has(name)).copied().collect(), false)
-        }
-        // Transactions are made of statements.
-        Asking::Redis(language) | Asking::Postgres(language) | Asking::Mysql(language) => {
-            let declared = |name: &&&str| match **name {
-                "txn" => language.has("read") && (language.has("write") || language.has("append")),
-                name => language.has(name),
-            };
-            (OPERATIONS.iter().filter(declared).copied().collect(), false)
-        }
-        Asking::Programs(_) => match options.group("client").is_some_and(|client| client.flag("cas")) {
-            true => (["read", "write", "cas"].as_slice().into(), true),
-            false => (["read", "write"].as_slice().into(), true),
-        },
-    };
+    let (functions, open) = clients.operations(options);
     let text = |name| options.maybe_text(name).map(|text| text.to_string()).unwrap_or_default();
     Ok(Facts {
         groups,

@@ -17,8 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Answer;
-use crate::plan;
+use super::{Answer, plan};
 
 /// What a program's first answer may take in addition: it has to start.
 const START: Duration = Duration::from_secs(3);

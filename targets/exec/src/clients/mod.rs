@@ -8,6 +8,8 @@ pub(crate) mod amqp;
 mod lines;
 pub(crate) mod mysql;
 pub(crate) mod nats;
+pub(crate) mod options;
+pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod requests;
@@ -28,7 +30,7 @@ use duress_machine::{Asker, NodeId, Reply};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::plan::{Asking, Clients};
+use self::plan::{Asking, Clients};
 
 /// An operation that doesn't succeed takes at least this long: a client that is refused at once would ask
 /// thousands of times a second.
