@@ -21,6 +21,7 @@ pub(crate) struct Programs {
     /// Clients ask the first so many.
     asked: usize,
     sticky: bool,
+    workload: &'static str,
 }
 
 impl Programs {
@@ -35,6 +36,7 @@ impl Programs {
             names: facts.names(),
             asked: facts.asked().into(),
             sticky: facts.sticky,
+            workload: scenario.workload.kind(),
         }
     }
 
@@ -66,8 +68,9 @@ impl Target for Programs {
 
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
-        let hosts = Hosts { nodes: &nodes[..self.asked], clients: &addresses[nodes.len()..] };
-        let config = self.kit.clients(&self.options, &hosts).map_err(TargetError)?;
+        let hosts = Hosts { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let config =
+            self.kit.workload_clients(&self.options, &hosts, self.asked, self.workload).map_err(TargetError)?;
         Ok(ProcessPlan::this_program(self.ours("clients", &config)))
     }
 

@@ -120,7 +120,18 @@ impl AsPrograms for Exec {
     }
 
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
-        let clients = plan::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
+        self.workload_clients(options, hosts, hosts.nodes.len(), "")
+    }
+
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &Hosts<'_>,
+        _serving: usize,
+        workload: &str,
+    ) -> Result<serde_json::Value, String> {
+        let mut clients = plan::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
+        clients.workload = workload.into();
         serde_json::to_value(clients).map_err(|e| e.to_string())
     }
 

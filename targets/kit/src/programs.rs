@@ -105,6 +105,21 @@ pub trait AsPrograms: Send + Sync {
         "these nodes are in no images".into()
     }
 
+    /// The configuration of client hosts that run `workload`. `hosts` has the nodes of all groups, and clients send
+    /// their operations to the first `serving` of them. The default passes those nodes to [`AsPrograms::clients`].
+    ///
+    /// # Errors
+    /// If the options do not describe a valid client.
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &Hosts<'_>,
+        serving: usize,
+        _workload: &str,
+    ) -> Result<serde_json::Value, String> {
+        self.clients(options, &Hosts { nodes: &hosts.nodes[..serving], clients: hosts.clients })
+    }
+
     /// What client hosts need to know of these nodes.
     ///
     /// # Errors

@@ -64,7 +64,7 @@ enum How {
 
 impl Askers {
     fn new(clients: Clients) -> Askers {
-        let Clients { nodes, asking, timeout, connect } = clients;
+        let Clients { nodes, asking, timeout, connect, .. } = clients;
         let servers = |port| nodes.iter().map(|(_, address)| (*address, port).into()).collect();
         let how = match asking {
             Asking::Programs(commands) => {

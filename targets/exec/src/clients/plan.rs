@@ -78,6 +78,8 @@ pub(crate) struct Clients {
     pub(crate) timeout: Duration,
     /// The port that a probe connects to, if that is all that it does.
     pub(crate) connect: Option<u16>,
+    /// The name of the workload, or empty if it is not known.
+    pub(crate) workload: String,
 }
 
 impl Clients {
@@ -204,5 +206,5 @@ pub(crate) fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clie
         "connect" => Some(needed(http_port, "client.probe")?),
         _ => None,
     };
-    Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect })
+    Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect, workload: String::new() })
 }

@@ -205,6 +205,17 @@ impl AsPrograms for Compose {
         Exec.clients(&layout.options, hosts)
     }
 
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &Hosts<'_>,
+        serving: usize,
+        workload: &str,
+    ) -> Result<serde_json::Value, String> {
+        let layout = Layout::of(options).map_err(|problem| problem.message)?;
+        Exec.workload_clients(&layout.options, hosts, serving, workload)
+    }
+
     fn may_end(&self, options: &Opts) -> bool {
         Exec.may_end(options)
     }
