@@ -201,7 +201,7 @@ pub enum Network {
 pub struct Image {
     /// The host.
     pub host: Host,
-    /// Its image.
+    /// Its image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
     pub image: String,
     /// If it is to be built first: the arguments that an engine's `build` takes for that, beside its name.
     pub build: Vec<String>,

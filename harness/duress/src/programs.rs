@@ -110,6 +110,10 @@ impl Target for Programs {
         self.kit.may_end(&self.options)
     }
 
+    fn restarts(&self, node: usize, data_dir: &Path, success: bool, starting: bool) -> bool {
+        self.kit.restarts(&self.options, node, data_dir, success, starting)
+    }
+
     fn has_log(&self) -> bool {
         false
     }

@@ -111,6 +111,9 @@ pub(crate) fn check(backend: &dyn Backend, scenario: &Scenario) -> Result<(), Fa
         )));
     }
     let places = assemble::places(scenario)?;
+    if let Some(programs) = plugs::of(scenario)?.programs() {
+        programs.warnings(scenario.target.options()).iter().for_each(|warning| eprintln!("warning: {warning}"));
+    }
     let clients = scenario.client_names().into_iter().map(HostSpec::new);
     let hosts: Vec<HostSpec> = scenario.node_names().into_iter().map(HostSpec::node).chain(clients).collect();
     backend.check(&hosts, &places).map_err(|e| Failure::Infrastructure(e.to_string()))?;

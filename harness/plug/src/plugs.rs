@@ -20,6 +20,15 @@ pub trait Target: Sync {
     /// What can be chosen about it.
     fn options(&self) -> &'static [Opt];
 
+    /// Makes freshly read options self-contained, so that a stored scenario means the same later: inlines files and
+    /// makes directories absolute. Relative paths start at `base`.
+    ///
+    /// # Errors
+    /// If a file can't be read or is invalid.
+    fn resolve(&self, options: &mut Opts, base: &std::path::Path) -> Result<(), Problem> {
+        options.settle(base)
+    }
+
     /// What it is with these options.
     ///
     /// # Errors

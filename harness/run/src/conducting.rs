@@ -3,6 +3,7 @@
 //! What can be obeyed at once and from anywhere is obeyed here: to record, and to wait. The rest is
 //! the [nemesis](crate::nemesis)'.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::Recorder;
 pub(crate) struct Conducting {
     conductor: Mutex<Conductor>,
     recorder: Recorder,
+    begun: AtomicBool,
     /// Its times are counted from here.
     zero: Instant,
     runtime: Handle,
@@ -31,7 +33,15 @@ impl Conducting {
     /// Within a runtime. What the conductor waited for goes to `woken`.
     pub(crate) fn new(conductor: Conductor, recorder: Recorder, woken: mpsc::UnboundedSender<Wake>) -> Conducting {
         let (zero, runtime) = (Instant::now(), Handle::current());
-        Conducting { conductor: Mutex::new(conductor), recorder, zero, runtime, woken, evidence: Mutex::default() }
+        Conducting {
+            conductor: Mutex::new(conductor),
+            recorder,
+            begun: AtomicBool::new(false),
+            zero,
+            runtime,
+            woken,
+            evidence: Mutex::default(),
+        }
     }
 
     /// What was measured of a stage of a fault, if it was.
@@ -57,7 +67,13 @@ impl Conducting {
 
     /// The main phase begins.
     pub(crate) fn begin(&self) {
+        self.begun.store(true, Ordering::SeqCst);
         self.tell(Conductor::begin);
+    }
+
+    /// Whether the main phase has begun.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.begun.load(Ordering::SeqCst)
     }
 
     pub(crate) fn report(&self, node: usize, report: &NodeReport) {

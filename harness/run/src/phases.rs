@@ -153,6 +153,14 @@ async fn phases(
         }
         Ok::<_, RunError>(())
     };
+    // A node may be waiting for a later one that has failed to start.
+    let ready = async {
+        tokio::select! {
+            biased;
+            ready = ready => ready,
+            failed = cluster.failed_start() => Err(failed),
+        }
+    };
     let Some(ready) = unless_stopped(&mut stop, ready).await else { return stopped_early(&cluster, ended) };
     ready?;
     ended.deployed = began.elapsed();

@@ -190,6 +190,12 @@ pub trait Target: Send + Sync {
         false
     }
 
+    /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
+    /// again at once and records no failure. `starting` is true until the main phase begins.
+    fn restarts(&self, _node: usize, _data_dir: &std::path::Path, _success: bool, _starting: bool) -> bool {
+        false
+    }
+
     /// Whether all nodes end up with the same log, so that their digests can be waited for.
     fn has_log(&self) -> bool;
 }

@@ -171,7 +171,7 @@ impl Target {
         let reader = Reader { plug: plug.name(), options: plug.options(), facts: None, bugs, plugs };
         let mut options = reader.read(&mut fields)?;
         fields.finish(&format!("target ({})", plug.name()))?;
-        let settled = options.settle(base).and_then(|()| Target::new(plug, options));
+        let settled = plug.resolve(&mut options, base).and_then(|()| Target::new(plug, options));
         settled.map_err(|problem| plugs::located(problem, &fields))
     }
 

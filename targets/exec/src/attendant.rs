@@ -168,7 +168,7 @@ impl Attendant {
 }
 
 /// Where programs of this host take connections, as its kernel has it (proc(5), `/proc/net/tcp`).
-fn listening() -> Vec<SocketAddr> {
+pub(crate) fn listening() -> Vec<SocketAddr> {
     const LISTENS: &str = "0A";
     let mut found = Vec::new();
     for file in ["/proc/self/net/tcp", "/proc/self/net/tcp6"] {

@@ -40,7 +40,7 @@ pub struct Place<'a> {
 pub struct Image {
     /// The node.
     pub node: Host,
-    /// The image.
+    /// The image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
     pub image: String,
     /// If it is to be built first: the arguments that an engine's `build` takes for that, beside its name.
     pub build: Vec<String>,
@@ -128,6 +128,17 @@ pub trait AsPrograms: Send + Sync {
 
     /// Whether a node may end by itself.
     fn may_end(&self, options: &Opts) -> bool;
+
+    /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
+    /// again at once and records no failure. `data` is [`Place::data`]; `starting` is true until the workload begins.
+    fn restarts(&self, _options: &Opts, _node: usize, _data: &Path, _success: bool, _starting: bool) -> bool {
+        false
+    }
+
+    /// Warnings about the configuration, one line each, to print before a run.
+    fn warnings(&self, _options: &Opts) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Attends to a node until the control channel ends. Blocks.
     ///

@@ -2,14 +2,16 @@
 
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use duress_conductor::NodeSight;
 use duress_history::{EventKind, Host, NodeReport, Sample};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Cluster, Node, lock};
-use crate::NodeMessage;
+use super::{Cluster, Node, data, lock};
+use crate::error::End;
 use crate::frames::Receiver;
+use crate::{NodeMessage, RunError};
 
 impl Cluster {
     /// What the nodes last said of themselves; `None` for a node that is down or has said nothing.
@@ -54,6 +56,33 @@ impl Cluster {
         }
     }
 
+    /// Handles the end of an incarnation: restarts the node if the target asks for that, and records the exit otherwise.
+    fn exited(self: &Arc<Self>, node: usize, life: u64) {
+        let process = Some(lock(&self.nodes[node])).filter(|state| state.life == life).and_then(|s| s.process.clone());
+        let name = &self.node_names[node];
+        if let Some(exit) = process.and_then(|process| process.wait(Duration::ZERO).ok().flatten())
+            && self.target.restarts(node, &data(&self.directory, name), exit.0 == 0, !self.conducting.has_begun())
+        {
+            tracing::info!("{name} ended ({exit}) and is started again");
+            if let Err(error) = self.replace_process(node, Some(life)) {
+                tracing::warn!("can't restart {name}: {error}");
+            }
+        }
+        // Does nothing if the incarnation was replaced.
+        self.lost(node, life);
+    }
+
+    /// Waits until some node exits without ever having been ready, which may never happen.
+    pub(crate) async fn failed_start(&self) -> RunError {
+        loop {
+            if let Some(node) = (0..self.nodes.len()).find(|n| !self.is_up(*n) && *self.ready[*n].borrow() == 0) {
+                let log = self.log(node);
+                return RunError::Ended { node: self.node_names[node].clone(), end: End::of(&log), log };
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     /// Writes what each node last said of itself beside its log.
     pub(crate) fn write_statuses(&self) -> io::Result<()> {
         for (name, report) in self.node_names.iter().zip(self.reports()) {
@@ -85,7 +114,7 @@ pub(super) async fn listen(
             }
         }
     }
-    let _ = tokio::task::spawn_blocking(move || cluster.lost(node, life)).await;
+    let _ = tokio::task::spawn_blocking(move || cluster.exited(node, life)).await;
 }
 
 async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receiver) {

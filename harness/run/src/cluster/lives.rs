@@ -36,12 +36,18 @@ fn ended(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
 impl Cluster {
     /// Starts a node that is not running.
     pub(crate) fn start_node(self: &Arc<Self>, node: usize) -> Result<(), RunError> {
+        self.replace_process(node, None)
+    }
+
+    /// Starts a node's process in place of the incarnation `exited`, so that the node never appears to be down. Does
+    /// nothing unless that is the current incarnation; `None` stands for a node without a process.
+    pub(super) fn replace_process(self: &Arc<Self>, node: usize, exited: Option<u64>) -> Result<(), RunError> {
         let name = &self.node_names[node];
         let directory = self.directory.join("nodes").join(name.as_str());
         let data = data(&self.directory, name);
         let _power = lock(&self.power);
         let mut state = lock(&self.nodes[node]);
-        if state.process.is_some() {
+        if state.process.is_some().then_some(state.life) != exited {
             return Ok(());
         }
         let plan = self.target.node(node, &lock(&self.addresses), &data)?;
