@@ -7,7 +7,7 @@ use duress_plug::{Opt, Opts};
 use duress_transactions::Levels;
 
 use crate::budget::Deadline;
-use crate::{Budget, Class, Report, Results, Run, words};
+use crate::{Budget, Class, Report, Results, Run, read_back, words};
 
 /// How things are when a history begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -235,14 +235,15 @@ pub fn judge(judge: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
 }
 
 /// Runs every judge and puts the reports together. The budget's time is shared: a judge gets what
-/// the ones before it have left. A run that is [unfinished] is never valid, whoever judges it.
+/// the ones before it have left. A run with final reads also gets a `read-back` report. A run that is [unfinished] is never valid, whoever judges it.
 pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) -> Results {
     let deadline = Deadline::after(settings.budget.time);
     let check = |one: &dyn Judge| {
         let budget = Budget { time: deadline.remaining(), ..settings.budget };
         judge(one, run, &Settings { budget, ..settings.clone() })
     };
-    Results::of(judges.iter().map(|judge| check(judge.as_ref())).chain(unfinished(run)).collect())
+    let reports = judges.iter().map(|judge| check(judge.as_ref()));
+    Results::of(reports.chain(read_back::check(run)).chain(unfinished(run)).collect())
 }
 
 /// What is said of a run of ours that did not come to its end, or whose target did not come back when

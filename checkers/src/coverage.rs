@@ -7,7 +7,10 @@ use std::fmt;
 
 use smol_str::format_smolstr;
 
-use crate::Report;
+use crate::{Report, Verdict};
+
+/// The measure of checkers that examine the operations of a history.
+pub(crate) const OPERATIONS: &str = "operations checked";
 
 /// One measure of coverage, such as "80 of 100 keys read back".
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +43,14 @@ impl Report {
         let name = what.replace(' ', "_");
         self.figure(format_smolstr!("coverage.{name}.examined"), examined.min(total) as f64);
         self.figure(format_smolstr!("coverage.{name}.total"), total as f64);
+    }
+
+    /// Records the coverage of a checker that either decides all of `total` operations or reaches no verdict.
+    /// Keeps a more precise count that the checker has already recorded.
+    pub(crate) fn cover_operations(&mut self, total: usize) {
+        if !self.figures.contains_key("coverage.operations_checked.total") {
+            self.cover(OPERATIONS, if self.verdict == Verdict::Unknown { 0 } else { total }, total);
+        }
     }
 
     /// Everything that [`cover`](Report::cover) recorded, in alphabetical order.

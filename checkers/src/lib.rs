@@ -30,6 +30,7 @@ pub mod models;
 pub mod mutex;
 pub mod node_ends;
 mod orders;
+mod read_back;
 pub mod register;
 mod report;
 mod run;
@@ -37,6 +38,7 @@ pub mod service_level;
 pub mod set;
 pub mod split_brain;
 pub mod stats;
+mod stored_keys;
 pub mod wgl;
 mod words;
 

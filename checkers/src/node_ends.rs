@@ -1,23 +1,43 @@
-//! Did a node end by itself? Nobody asked it to, and no fault that was injected explains it.
+//! Did a node or one of its sidecars exit, without being asked to and without a fault that explains it?
 
-use duress_history::Phase;
+use duress_history::observed::SidecarExit;
+use duress_history::{EventKind, Phase, Time};
 
-use crate::{Class, FaultSpan, Judge, Report, Run, Settings, words};
+use crate::{Class, Judge, Report, Run, Settings, words};
 
-/// Checks that no node ended by itself. One whose disk had failed, or for which that is expected, has not:
-/// the run doesn't record it as an `exit`.
+/// Checks that no node or sidecar exited unexpectedly. An exit after a disk failure or under a resource limit is
+/// expected, and so is any exit if the scenario says `ends: expected`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NodeEnds;
 
-/// The kind of the fault that such an end is on record as.
+/// The fault kind under which the unexpected exit of a node is recorded.
 const EXIT: &str = "exit";
 
-/// `n2 ended: signal: 11 (SIGSEGV), … (at 3.2 s)`.
-fn words_of(fault: &FaultSpan) -> String {
-    match fault.start {
-        Some(at) => format!("{} (at {})", fault.what, words::span(at.duration())),
-        None => fault.what.clone(),
+/// The unexpected exits of nodes and sidecars in order: when each happened, and its description.
+fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
+    let nodes = run.faults.iter().filter(|fault| fault.kind == EXIT);
+    let nodes = nodes.map(|fault| (fault.start.unwrap_or_default(), fault.what.clone()));
+    let sidecars = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Fact(fact) => {
+            let exit = SidecarExit::from_fact(fact).filter(|exit| !exit.expected)?;
+            Some((event.time, describe(&exit)))
+        }
+        _ => None,
+    });
+    let mut exits: Vec<_> = nodes.chain(sidecars).collect();
+    exits.sort_by_key(|(at, _)| *at);
+    for (at, what) in &mut exits {
+        what.push_str(&format!(" (at {})", words::span(at.duration())));
     }
+    exits
+}
+
+fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
+    let how = match status {
+        129..=192 => format!("was killed by signal {}", status - 128),
+        _ => format!("exited with status {status}"),
+    };
+    format!("The sidecar {name} of {node} {how}; see nodes/{node}/{name}.log")
 }
 
 impl Judge for NodeEnds {
@@ -26,25 +46,28 @@ impl Judge for NodeEnds {
     }
 
     fn about(&self) -> &'static str {
-        "no node ended by itself: any operations"
+        "no node or sidecar exited unexpectedly: any operations"
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let ends: Vec<String> = run.faults.iter().filter(|fault| fault.kind == EXIT).map(words_of).collect();
-        if let (Some(first), None, false) = (ends.first(), run.phase_start(Phase::Main), run.foreign) {
-            // A program that can't be started has promised nothing.
-            return Report::unknown(self.name(), Class::Infrastructure, format!("It never served: {first}."));
-        }
-        let mut report = match ends.first() {
-            None => Report::valid(self.name(), "No node ended by itself."),
-            Some(first) if ends.len() == 1 => Report::invalid(self.name(), first.clone()),
-            Some(first) => {
-                let ends = words::count(ends.len(), "time");
-                Report::invalid(self.name(), format!("Nodes ended by themselves {ends}; the first: {first}"))
+        let exits = exits(run);
+        let main = run.phase_start(Phase::Main);
+        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
+        let mut report = match exits.as_slice() {
+            [] => Report::valid(self.name(), "No node ended by itself."),
+            // A program that does not start is a fault of the scenario or the machine.
+            [(_, first), ..] if exits.iter().all(|(at, _)| during_start_up(*at)) => {
+                Report::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))
+            }
+            [(_, only)] => Report::invalid(self.name(), only.clone()),
+            [(_, first), ..] => {
+                Report::invalid(self.name(), format!("{} unexpected exits; the first: {first}", exits.len()))
             }
         };
-        report.figure("ends", ends.len() as f64);
-        report.explanation = ends.into_iter().skip(1).collect();
+        let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
+        report.cover("nodes watched", nodes, nodes);
+        report.figure("ends", exits.len() as f64);
+        report.explanation = exits.into_iter().skip(1).map(|(_, what)| what).collect();
         report
     }
 }

@@ -134,6 +134,10 @@ impl Judge for Set {
             Report::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
         };
         findings.explain(&mut report);
+        let last_read = finals.values().map(|read| read.invoked).max();
+        let before_reads = added.values().filter_map(|add| add.acknowledged).filter(|(at, _)| Some(*at) < last_read);
+        report.cover("elements read back", before_reads.count(), acknowledged);
+        report.cover("replicas read", replicas.len() - silent.len(), replicas.len());
         if !silent.is_empty() && !self.require_convergence && !finals.is_empty() {
             let names: Vec<&str> = silent.iter().map(|node| node.as_str()).collect();
             report.explanation.push(format!("No final read came from {}.", words::list(&names, 9)));

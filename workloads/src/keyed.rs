@@ -5,7 +5,6 @@
 //! checked cheaply (linearizability is local: Herlihy & Wing, "Linearizability", 1990, section
 //! 3.1), while the contention stays as it is.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use duress_history::{Completion, Op, Outcome};
@@ -41,10 +40,8 @@ pub(crate) const OWN: u64 = 2;
 /// everything after it, which is what makes checking expensive.
 const MAX_INDETERMINATE: u32 = 12;
 
-/// No more than this many are asked about in the final phase.
-const FINAL: usize = 100;
-/// And no more than about this many questions are asked.
-const FINAL_OPS: usize = 500;
+/// The final phase starts with this many of the newest objects, which the last faults are most likely to have hit.
+const NEWEST: usize = 100;
 
 struct InUse<T> {
     one: T,
@@ -69,8 +66,8 @@ pub(crate) struct Keyed<T: Thing> {
     seed: Seed,
     nodes: usize,
     active: Vec<InUse<T::One>>,
-    /// The last ones that were retired, the latest at the end.
-    retired: VecDeque<InUse<T::One>>,
+    /// Every retired object, oldest first. All of them are read back in the final phase.
+    retired: Vec<InUse<T::One>>,
     slots: Vec<Standing>,
 }
 
@@ -79,7 +76,7 @@ impl<T: Thing> Keyed<T> {
     pub(crate) fn new(thing: T, keys: usize, ops_per_key: u32, size: &Size, seed: Seed) -> Keyed<T> {
         let active = (0..keys.max(1) as u64).map(|number| fresh(&thing, number)).collect();
         let slots = vec![Standing::default(); size.concurrency];
-        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: VecDeque::new(), slots }
+        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots }
     }
 
     /// The number of the next one tells its place and generation, so that one place's pace doesn't
@@ -87,10 +84,7 @@ impl<T: Thing> Keyed<T> {
     fn retire(&mut self, index: usize) {
         let number = self.active[index].number.saturating_add(self.active.len() as u64);
         let next = fresh(&self.thing, number);
-        self.retired.push_back(std::mem::replace(&mut self.active[index], next));
-        if self.retired.len() > FINAL {
-            self.retired.pop_front();
-        }
+        self.retired.push(std::mem::replace(&mut self.active[index], next));
     }
 }
 
@@ -133,22 +127,30 @@ impl<T: Thing> Generator for Keyed<T> {
         }
     }
 
-    /// Questions about all in use and about those last retired, all nodes in turn.
+    /// Reads back every object that was used, rotating through the nodes. The newest come first. The others follow
+    /// in an order of which every prefix covers all ages, in case the read-back runs out of time.
     fn finale(&self) -> Vec<FinalOp> {
         let nodes = self.nodes.max(1);
-        let last = self.active.iter().chain(self.retired.iter().rev()).take(FINAL);
-        let mut questions = Vec::new();
-        for op in last.flat_map(|used| self.thing.last(&used.one)) {
+        let mut by_age = self.active.iter().chain(self.retired.iter().rev());
+        let newest: Vec<_> = by_age.by_ref().take(NEWEST).collect();
+        let older: Vec<_> = by_age.filter(|object| object.used > 0).collect();
+        let objects = newest.into_iter().chain(spread(older.len()).map(|index| older[index]));
+        let mut operations = Vec::new();
+        for op in objects.flat_map(|object| self.thing.last(&object.one)) {
             let times = if op.f.reads() { nodes.min(2) } else { 1 };
             for _ in 0..times {
-                questions.push(FinalOp { node: questions.len() % nodes, op: op.clone() });
-            }
-            if questions.len() >= FINAL_OPS {
-                break;
+                operations.push(FinalOp { node: operations.len() % nodes, op: op.clone() });
             }
         }
-        questions
+        operations
     }
+}
+
+/// The indices `0..count` in bit-reversed order, so that every prefix is an evenly spaced sample.
+fn spread(count: usize) -> impl Iterator<Item = usize> {
+    let size = count.next_power_of_two();
+    let shift = usize::BITS - size.trailing_zeros();
+    (0..size).map(move |index| index.reverse_bits().checked_shr(shift).unwrap_or(0)).filter(move |index| *index < count)
 }
 
 /// Which of some weights a decision falls on: the first, if all are zero.
@@ -177,4 +179,22 @@ pub(crate) fn check_mix(options: &Opts) -> Result<(), Problem> {
         return Err(problem);
     };
     Err(problem.suggest(format!("give one of {} and {last} a weight", first.join(", "))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::spread;
+
+    #[test]
+    fn spread_visits_every_index_once_and_samples_evenly() {
+        for count in [0, 1, 2, 3, 100, 1024, 1025] {
+            let mut visited: Vec<usize> = spread(count).collect();
+            visited.sort_unstable();
+            assert_eq!(visited, (0..count).collect::<Vec<_>>());
+        }
+        let sample: Vec<usize> = spread(1000).take(20).collect();
+        for decile in 0..10 {
+            assert!(sample.iter().any(|index| index / 100 == decile), "{sample:?}");
+        }
+    }
 }

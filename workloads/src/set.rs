@@ -4,16 +4,12 @@ use std::time::Duration;
 
 use duress_checkers::Judge;
 use duress_history::{Completion, Function, Op, Value};
-use duress_plug::{Facts, OPS, Opt, Opts, Usual};
+use duress_plug::{Facts, Opt, Opts, Usual};
 use duress_seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Size, Slot, Workload};
 
-static OPTIONS: &[Opt] = &[
-    Opt::concurrency(),
-    Opt { usual: Usual::Number(300.0), ..Opt::rate() },
-    Opt::integer(OPS, 1..=100_000, 20_000, "Elements in all. Every node returns the whole set at the end."),
-];
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(300.0), ..Opt::rate() }, Opt::ops()];
 
 /// The workload.
 pub struct Plug;

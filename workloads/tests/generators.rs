@@ -331,3 +331,23 @@ proptest! {
         prop_assert!(late <= 4 * 100 + 10, "{}", late);
     }
 }
+
+#[test]
+fn every_key_that_was_used_is_read_back() {
+    let options = [("ops_per_key", duress_plug::Value::Integer(2)), ("ops", duress_plug::Value::Integer(2_000))];
+    for name in ["register", "counter", "queue", "append-log", "set-removes", "consensus"] {
+        let chosen = Chosen::new(duress_workloads::named(name).unwrap(), &options);
+        let (seen, finale) = run(config(chosen), 1, |_, _| (Outcome::Ok, Value::Nil, ms(1)));
+        let used: BTreeSet<_> = seen.iter().map(|seen| &seen.op.key).collect();
+        let read: BTreeSet<_> = finale.iter().map(|last| &last.op.key).collect();
+        assert!(used.len() > 500, "{name} used {} keys", used.len());
+        assert!(used.is_subset(&read), "{name} reads back {} of {} keys", read.len(), used.len());
+    }
+}
+
+#[test]
+fn a_set_workload_lasts_for_its_time_at_any_rate() {
+    let chosen = Chosen::new(&set::Plug, &[("rate", duress_plug::Value::Number(4_000.0))]);
+    let (seen, _) = run(config(chosen), 1, |_, _| (Outcome::Ok, Value::Nil, Duration::from_micros(100)));
+    assert!(seen.last().unwrap().at > ms(9_990), "{} adds", seen.len());
+}

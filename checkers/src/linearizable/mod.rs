@@ -111,6 +111,8 @@ impl Judge for Linearizable {
             let is = if checked == 1 { "is" } else { "are" };
             Report::valid(self.name(), format!("{ops} on {keys} {is} linearizable."))
         };
+        let unchecked: usize = undecided.iter().map(|(key, valid, _)| key.completed().saturating_sub(*valid)).sum();
+        report.cover(crate::coverage::OPERATIONS, checked - unchecked, checked + strange + unfit.0);
         report.figure("registers", keys.len() as f64);
         report.figure("operations", checked as f64);
         report.figure("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);

@@ -99,9 +99,13 @@ const ALL: &[&dyn Judge] = &[
 
 /// Judges what a workload asked, without what the harness asked by itself.
 fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) -> Report {
-    let Some((own, numbers)) = history.without_probes() else { return judge(history) };
-    let mut report = judge(&own);
-    report.renumber(&numbers);
+    let without_probes = history.without_probes();
+    let own = without_probes.as_ref().map_or(history, |(own, _)| own);
+    let mut report = judge(own);
+    report.cover_operations(own.operations.len());
+    if let Some((_, numbers)) = &without_probes {
+        report.renumber(numbers);
+    }
     report
 }
 

@@ -443,6 +443,7 @@ impl<O: Object> Linearizable<O> {
         if settings.certify && report.verdict == crate::Verdict::Invalid && !unknown {
             report = self.confirm(report, parts, &answers, deadline, memory);
         }
+        report.cover_operations(completed(parts));
         report.figure("parts", parts.len() as f64);
         report.figure("parts_monitored", monitored as f64);
         report.figure("operations", completed(parts) as f64);
@@ -699,7 +700,9 @@ impl<O: Object> Linearizable<O> {
 
 /// The report on searches that met their limits, with `valid` of all operations behind them.
 pub(super) fn given_up(name: &str, limits: impl IntoIterator<Item = Limit>, valid: usize, total: usize) -> Report {
-    Report::ran_out(name, limits, &format!("valid up to operation {valid} of {total}"))
+    let mut report = Report::ran_out(name, limits, &format!("valid up to operation {valid} of {total}"));
+    report.cover(crate::coverage::OPERATIONS, valid, total);
+    report
 }
 
 /// The report on so many operations that have an order.

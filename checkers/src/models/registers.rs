@@ -118,6 +118,11 @@ pub fn told(name: &str, part: &Part, plain: &Plain, invalid: usize, settings: &S
 }
 
 fn figures(report: &mut Report, plain: &Plain, history: &History, completed: usize) {
+    if report.verdict != crate::Verdict::Unknown {
+        // The report may be about the invalid registers only; the others were checked too.
+        report.cover(crate::coverage::OPERATIONS, completed, completed);
+    }
+    report.cover_operations(completed);
     report.figure("parts", plain.parts as f64);
     report.figure("parts_monitored", 0.0);
     report.figure("operations", completed as f64);

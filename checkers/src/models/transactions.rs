@@ -231,6 +231,7 @@ impl Transactions {
         }
         tell(operation, read, &found.anomalies, asked, &mut report);
         report.tables.push(table(&found));
+        report.cover_operations(found.committed);
         report.figure("transactions", found.committed as f64);
         report.figure("micro_operations", read.history.micro_operations() as f64);
         for anomaly in &found.anomalies {

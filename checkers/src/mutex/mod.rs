@@ -155,6 +155,7 @@ impl Judge for MutualExclusion {
             report.explanation.remove(0);
         }
         let longest = overlaps.iter().map(Overlap::length).max().unwrap_or_default();
+        report.cover("grants checked", grants, grants);
         report.figure("locks", locks.len() as f64);
         report.figure("grants", grants as f64);
         report.figure("overlaps", overlaps.len() as f64);

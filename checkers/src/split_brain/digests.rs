@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 
 use duress_history::{Host, Time};
 
-use super::{Findings, reports};
-use crate::Run;
+use super::Findings;
+use super::shards::Shard;
 
 /// How many digests of the first index are told.
 const SHOWN: usize = 6;
 
 /// Different digests at the same index: of two nodes, or of one that rewrote what it had
 /// committed. Index zero is the empty log and means nothing.
-pub(super) fn diverged(run: &Run<'_>, findings: &mut Findings) {
+pub(super) fn diverged(shard: &Shard<'_>, findings: &mut Findings) {
     // index → digest → who first said so, and when
     let mut digests: BTreeMap<u64, BTreeMap<u64, (Time, &Host)>> = BTreeMap::new();
-    for (at, report) in reports(run) {
+    for (at, report) in shard.reports() {
         if let (Some(index), Some(digest)) = (report.index.filter(|index| *index > 0), report.digest) {
             digests.entry(index).or_default().entry(digest).or_insert((at, &report.node));
         }
     }
-    findings.figures.insert("compared_indices", digests.len() as f64);
+    findings.count("compared_indices", digests.len());
     let diverged: Vec<_> = digests.iter().filter(|(_, said)| said.len() > 1).collect();
-    findings.figures.insert("diverged_indices", diverged.len() as f64);
+    findings.count("diverged_indices", diverged.len());
     let Some((index, said)) = diverged.first() else { return };
     let mut said: Vec<(Time, &Host, u64)> = said.iter().map(|(digest, (at, node))| (*at, *node, *digest)).collect();
     said.sort_unstable();

@@ -1,11 +1,11 @@
-//! Leading: by what nodes said, and by what they did.
+//! Split brain in systems that have terms: by the terms in observations and in replies.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use duress_history::{Host, Operation, Outcome, Time};
 
-use super::{Findings, acknowledged, deaths, reports};
+use super::shards::Shard;
+use super::{Findings, acknowledged};
 use crate::{Run, words};
 
 /// How many terms or pairs are told one by one.
@@ -24,18 +24,19 @@ struct Act<'r> {
 
 /// The acknowledgements of which it is known who gave them in which term, in the order in which
 /// they arrived.
-fn acts<'r>(run: &'r Run<'_>) -> Vec<Act<'r>> {
-    answers(run, acknowledged)
+fn acts<'r>(shard: &Shard<'r>) -> Vec<Act<'r>> {
+    answers(shard, acknowledged)
 }
 
 /// The answers of this kind of which it is known who gave them in which term, in the order in which they
 /// arrived.
-fn answers<'r>(run: &'r Run<'_>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'r>> {
+fn answers<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'r>> {
+    let run = shard.run;
     let act = |(operation, span): (usize, &crate::Span)| {
         let o = &run.operations[operation];
         let (Some(node), Some(term), Some(at)) = (&o.node, o.term, o.ended()) else { return None };
         let completed = span.completed?;
-        kind(o).then_some(Act { operation, node, term, invoked: span.invoked, completed, at })
+        (kind(o) && shard.contains(node)).then_some(Act { operation, node, term, invoked: span.invoked, completed, at })
     };
     let mut acts: Vec<Act<'_>> = run.spans.iter().enumerate().filter_map(act).collect();
     acts.sort_by_key(|act| act.completed);
@@ -43,24 +44,24 @@ fn answers<'r>(run: &'r Run<'_>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'
 }
 
 /// Two nodes led in the same term.
-pub(super) fn same_term(run: &Run<'_>, findings: &mut Findings) {
+pub(super) fn same_term(shard: &Shard<'_>, findings: &mut Findings) {
     // term → node → when and how it first showed that it led
     let mut led: BTreeMap<u64, BTreeMap<&Host, (Time, &str)>> = BTreeMap::new();
     let mut note = |term, node, at: Time, how| {
         let first = led.entry(term).or_default().entry(node).or_insert((at, how));
         *first = (*first).min((at, how));
     };
-    for (at, report) in reports(run) {
+    for (at, report) in shard.reports() {
         if let (true, Some(term)) = (report.leads, report.term) {
             note(term, &report.node, at, "said that it led");
         }
     }
-    for act in acts(run) {
+    for act in acts(shard) {
         note(act.term, act.node, act.at, "acknowledged a write");
     }
     let shared: Vec<_> = led.iter().filter(|(_, nodes)| nodes.len() > 1).collect();
-    findings.figures.insert("terms", led.len() as f64);
-    findings.figures.insert("terms_with_two_leaders", shared.len() as f64);
+    findings.count("terms", led.len());
+    findings.count("terms_with_two_leaders", shared.len());
     let Some((term, nodes)) = shared.first() else { return };
     let names: Vec<&str> = nodes.keys().map(|node| node.as_str()).collect();
     let mut lines = Vec::new();
@@ -88,12 +89,11 @@ struct Late<'r> {
 /// In a target with one leader at a time this can't be: what the newer leader acknowledged needed
 /// a majority (or whatever the target relies on) that had moved on to the newer term, so nothing
 /// asked for after that can succeed in the older one.
-pub(super) fn acted(run: &Run<'_>, findings: &mut Findings) {
-    let acts = acts(run);
+pub(super) fn acted(shard: &Shard<'_>, findings: &mut Findings) {
+    let (run, acts) = (shard.run, acts(shard));
+    findings.attributed += acts.iter().filter(|act| !run.operations[act.operation].op.is_probe()).count();
     let mut stories = deposed(&acts, acts.clone());
-    findings
-        .figures
-        .insert("writes_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>() as f64);
+    findings.count("writes_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>());
     stories.sort_by_key(|late| late.takeover.completed);
     for late in stories.iter().take(SHOWN) {
         tell(run, &acts, late, findings);
@@ -107,19 +107,19 @@ pub(super) fn acted(run: &Run<'_>, findings: &mut Findings) {
 /// A node went on answering reads as leader, on the strength of its belief alone, after another had
 /// acknowledged a write in a higher term. Where nodes that don't lead answer reads as well, a read is no
 /// act of a leader.
-pub(super) fn served(run: &Run<'_>, findings: &mut Findings) {
-    let led: BTreeSet<(&Host, u64)> = reports(run)
+pub(super) fn served(shard: &Shard<'_>, findings: &mut Findings) {
+    let run = shard.run;
+    let led: BTreeSet<(&Host, u64)> = shard
+        .reports()
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
-        .chain(acts(run).iter().map(|act| (act.node, act.term)))
+        .chain(acts(shard).iter().map(|act| (act.node, act.term)))
         .collect();
-    let reads = answers(run, |operation| operation.outcome == Outcome::Ok && operation.op.f.reads());
+    let reads = answers(shard, |operation| operation.outcome == Outcome::Ok && operation.op.f.reads());
     if reads.iter().any(|read| !led.contains(&(read.node, read.term))) {
         return;
     }
-    let mut stories = deposed(&acts(run), reads);
-    findings
-        .figures
-        .insert("reads_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>() as f64);
+    let mut stories = deposed(&acts(shard), reads);
+    findings.count("reads_by_deposed_leaders", stories.iter().map(|late| late.acts.len()).sum::<usize>());
     stories.sort_by_key(|late| late.takeover.completed);
     for Late { acts, takeover } in stories.iter().take(SHOWN) {
         let (Some(first), Some(last)) = (acts.first(), acts.iter().max_by_key(|act| act.completed)) else { continue };
@@ -236,73 +236,4 @@ fn tell(run: &Run<'_>, acts: &[Act<'_>], late: &Late<'_>, findings: &mut Finding
     lines.push(format!("and yet, at {}: {}.", first.at, act(first)));
     lines.extend(words::faults(run, takeover.at, last.at));
     findings.shown_by(vec![takeover.operation, first.operation], summary, lines);
-}
-
-/// When two nodes believed that they led, in different terms.
-#[derive(Default)]
-pub(super) struct Belief {
-    /// (first, second, from, to), in order.
-    spans: Vec<(String, String, Time, Time)>,
-}
-
-impl Belief {
-    pub(super) fn total(&self) -> Duration {
-        self.spans.iter().map(|(.., from, to)| words::between(*from, *to)).sum()
-    }
-
-    /// How often two did.
-    pub(super) fn times(&self) -> usize {
-        self.spans.len()
-    }
-
-    /// The remark on it; `acted`: somebody acted on the belief.
-    pub(super) fn words(&self, acted: bool) -> Option<String> {
-        let (first, second, from, _) = self.spans.first()?;
-        let harm = if acted { "" } else { " Believing alone harms nobody." };
-        Some(format!(
-            "Remark: {first} and {second} both believed that they led from {from}; in all, two nodes did for {}.{harm}",
-            words::span(self.total())
-        ))
-    }
-}
-
-/// When two nodes believed at the same time that they led. A belief lasts until the node says
-/// otherwise, or its process ends, or the run does.
-pub(super) fn believed(run: &Run<'_>) -> Belief {
-    // (time, node, the term it leads in from then on)
-    let mut changes: Vec<(Time, &Host, Option<u64>)> = reports(run)
-        // A report of a digest alone says nothing of who leads.
-        .filter(|(_, report)| report.role.is_some() || report.term.is_some())
-        .map(|(at, report)| (at, &report.node, report.term.filter(|_| report.leads)))
-        .collect();
-    changes.extend(deaths(run).map(|(at, node)| (at, node, None)));
-    changes.sort_by_key(|(at, ..)| *at);
-    let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
-    let mut belief = Belief::default();
-    let mut since = Time(0);
-    let end = changes.last().map(|_| (run.end, None));
-    let steps = changes.into_iter().map(|(at, node, term)| (at, Some((node, term)))).chain(end);
-    for (at, change) in steps {
-        let mut terms = leading.iter();
-        if let (Some((a, s)), Some((b, t)), true) = (terms.next(), terms.next(), at > since)
-            && s != t
-        {
-            let (a, b) = (format!("{a} (term {s})"), format!("{b} (term {t})"));
-            match belief.spans.last_mut() {
-                Some((x, y, _, to)) if *to == since && *x == a && *y == b => *to = at,
-                _ => belief.spans.push((a, b, since, at)),
-            }
-        }
-        since = at;
-        match change {
-            Some((node, Some(term))) => {
-                leading.insert(node, term);
-            }
-            Some((node, None)) => {
-                leading.remove(node);
-            }
-            None => {}
-        }
-    }
-    belief
 }

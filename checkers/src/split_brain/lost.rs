@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use duress_history::{Function, Operation, Outcome, Phase, Value};
 
-use super::{Findings, acknowledged, changes};
+use super::{Findings, acknowledged};
 use crate::register::RegisterOp;
 use crate::{Run, words};
 
@@ -24,20 +24,15 @@ struct Lost {
     read: usize,
 }
 
-/// Finds what is missing. Whether there was something to tell it from: final reads, and writes of what
-/// is read there. Of counters, queues and the like their own judges tell.
-pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> bool {
-    let mut lost = lost_registers(run);
-    lost.extend(lost_elements(run));
+/// Finds the lost writes. Returns how many acknowledged writes were compared with final reads. Counters, queues and
+/// transactions are not compared here; their own checkers find losses.
+pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> usize {
+    let mut compared = 0;
+    let mut lost = lost_registers(run, &mut compared);
+    lost.extend(lost_elements(run, &mut compared));
     lost.sort_by_key(|lost| (run.operations[lost.write].ended(), lost.write));
-    findings.figures.insert("lost_acknowledged_writes", lost.len() as f64);
-    let (Some(first), Some(last)) = (lost.first(), lost.last()) else {
-        let written = |operation: &Operation| {
-            !operation.op.is_probe() && (sets(operation).is_some() || operation.op.f == Function::Add)
-        };
-        return run.operations.iter().any(written)
-            && (0..run.operations.len()).any(|at| is_final(run, at) && !changes(&run.operations[at].op));
-    };
+    findings.count("lost_acknowledged_writes", lost.len());
+    let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return compared };
     let all = run.operations.iter().filter(|operation| acknowledged(operation)).count();
     let (from, to) = (
         run.operations[first.write].ended().unwrap_or_default(),
@@ -69,7 +64,7 @@ pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> bool {
         format!("{writes} of {all} {are} missing after the heal; acknowledged between {from:.1} and {to:.1}."),
         lines,
     );
-    true
+    compared
 }
 
 fn tell(run: &Run<'_>, lost: &Lost) -> String {
@@ -93,7 +88,7 @@ fn sets(operation: &Operation) -> Option<&Value> {
     RegisterOp::of(&operation.op)?.sets()
 }
 
-fn lost_registers(run: &Run<'_>) -> Vec<Lost> {
+fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
     #[derive(Default)]
     struct Register {
         /// Operations that set it or may have, in the order of their invocations.
@@ -117,13 +112,16 @@ fn lost_registers(run: &Run<'_>) -> Vec<Lost> {
     let mut lost = Vec::new();
     for register in registers.values() {
         let Some(proof) = proof(run, &register.setters, &register.finals) else { continue };
-        let proven = |write: &&usize| {
-            let span = run.spans[**write];
-            let before = span.completed.is_some_and(|completed| completed < proof.reads_began);
-            let after = proof.shown_over.is_none_or(|over| over < span.invoked);
-            acknowledged(&run.operations[**write]) && before && after
-        };
-        lost.extend(register.setters.iter().filter(proven).map(|write| Lost { write: *write, read: proof.read }));
+        for &write in &register.setters {
+            let span = run.spans[write];
+            if !acknowledged(&run.operations[write]) || span.completed.is_none_or(|end| end >= proof.reads_began) {
+                continue;
+            }
+            *compared += 1;
+            if proof.shown_over.is_none_or(|over| over < span.invoked) {
+                lost.push(Lost { write, read: proof.read });
+            }
+        }
     }
     lost
 }
@@ -171,18 +169,18 @@ fn elements(operation: &Operation) -> Option<&[Value]> {
     }
 }
 
-fn lost_elements(run: &Run<'_>) -> Vec<Lost> {
+fn lost_elements(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
     let finals: Vec<usize> =
         (0..run.operations.len()).filter(|at| is_final(run, *at) && elements(&run.operations[*at]).is_some()).collect();
     let (Some(&last), Some(earliest)) = (finals.last(), finals.iter().map(|at| run.spans[*at].invoked).min()) else {
         return Vec::new();
     };
     let present: BTreeSet<&Value> = finals.iter().filter_map(|at| elements(&run.operations[*at])).flatten().collect();
-    let gone = |at: &usize| {
+    let added = |at: &usize| {
         let (operation, span) = (&run.operations[*at], run.spans[*at]);
         let before = span.completed.is_some_and(|completed| completed < earliest);
-        let added = operation.op.f == Function::Add && operation.op.key.is_none();
-        added && !present.contains(&operation.op.value) && acknowledged(operation) && before
+        operation.op.f == Function::Add && operation.op.key.is_none() && acknowledged(operation) && before
     };
-    (0..run.operations.len()).filter(gone).map(|write| Lost { write, read: last }).collect()
+    let adds = (0..run.operations.len()).filter(added).inspect(|_| *compared += 1);
+    adds.filter(|at| !present.contains(&run.operations[*at].op.value)).map(|write| Lost { write, read: last }).collect()
 }

@@ -1,33 +1,34 @@
-//! Who led, who acted as leader, and what was lost by it.
+//! Split brain: did two nodes act as leader at the same time, and were acknowledged writes lost?
 //!
-//! Nodes say of themselves, out of band, in which term they are and whether they lead; answers
-//! say which node gave them in which term. Violations are
+//! Observations give each node's role and term, and replies name the node that answered. Within each shard, these
+//! are violations:
 //!
-//! - two nodes that led in the same term;
-//! - a node that *acted* as leader, acknowledging an operation that changes something, although
-//!   another had already acknowledged one in a higher term before that operation was asked for, or
-//!   answering a read then that only leaders answer;
-//! - different digests of the log up to the same index;
-//! - acknowledged writes that the final reads prove to be missing.
+//! - two nodes led in the same term;
+//! - a node acknowledged a write, or served a read that only leaders serve, after another node had acknowledged a
+//!   write in a higher term;
+//! - where replies carry no term, two nodes acknowledged writes alternately while both were observed to lead;
+//! - log digests differ at the same index.
 //!
-//! A node that only *believed* it led while another led in a newer term did no harm: that is
-//! reported, with how long and how often, and is no violation; so is how often who leads changed,
-//! and how long nobody did. A leaderless target (nobody leads, all terms are
-//! zero) is judged by its final reads alone.
+//! So is an acknowledged write that the final reads prove missing. Overlapping leadership alone is no violation: a
+//! deposed leader cannot know at once that it was deposed. It is reported as a remark, like the number of leader
+//! changes. A leaderless target is checked by its final reads alone.
 
 mod digests;
 mod election;
 mod leaders;
 mod lost;
+mod overlap;
+mod roles;
+mod shards;
 
 use std::collections::BTreeMap;
 
 use duress_history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
-use crate::{Judge, Report, Run, Settings};
+use self::shards::Shard;
+use crate::{Class, Judge, Report, Run, Settings, words};
 
-/// Checks that there was one leader at a time, and that nothing acknowledged is missing after the
-/// heal.
+/// Checks that each shard had one acting leader at a time, and that the final reads show no lost write.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SplitBrain;
 
@@ -37,27 +38,40 @@ impl Judge for SplitBrain {
     }
 
     fn about(&self) -> &'static str {
-        "no two nodes acted as leader at once, and nothing acknowledged is missing: any operations"
+        "no two nodes of a shard acted as leader at once, and final reads show no lost write: any operations"
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         let mut findings = Findings::default();
         let leaderless = leaderless(run);
-        if !leaderless {
-            leaders::same_term(run, &mut findings);
-            leaders::acted(run, &mut findings);
-            leaders::served(run, &mut findings);
-            digests::diverged(run, &mut findings);
+        let mut overlap = overlap::Overlap::default();
+        let shards = if leaderless { Vec::new() } else { Shard::all(run) };
+        for shard in &shards {
+            leaders::same_term(shard, &mut findings);
+            leaders::acted(shard, &mut findings);
+            leaders::served(shard, &mut findings);
+            roles::check(shard, &mut findings);
+            digests::diverged(shard, &mut findings);
+            overlap.add(shard);
         }
-        let acted = !findings.violations.is_empty();
-        let read_back = lost::missing(run, &mut findings);
-        let believed = if leaderless { leaders::Belief::default() } else { leaders::believed(run) };
+        let two_leaders = !findings.violations.is_empty() || !findings.doubts.is_empty();
+        let compared = lost::missing(run, &mut findings);
 
-        let leaders = if leaderless { "Nobody leads here" } else { "No two nodes acted as leader at once" };
-        let after = if read_back { "nothing acknowledged is missing" } else { "nothing was read back at the end" };
-        let mut report = match findings.violations.first() {
-            Some(first) => Report::invalid(self.name(), first.summary.clone()),
-            None => Report::valid(self.name(), format!("{leaders}, and {after}.")),
+        let writes = run.operations.iter().filter(|operation| acknowledged(operation) && !operation.op.is_probe());
+        let writes = writes.count();
+        let mut report = match (findings.violations.first(), findings.doubts.first()) {
+            (Some(first), _) => Report::invalid(self.name(), first.summary.clone()),
+            (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
+            (None, None) => {
+                let leaders = match (leaderless, findings.attributed) {
+                    (true, _) => "No node was observed to lead.",
+                    (false, 0) if writes > 0 => "No write could be attributed to a node whose role was known.",
+                    (false, _) => "No two nodes acted as leader at once.",
+                };
+                let writes = words::count(compared, "acknowledged write");
+                let loss = if compared > 0 { format!(" Final reads show no loss among {writes}.") } else { "".into() };
+                Report::valid(self.name(), format!("{leaders}{loss}"))
+            }
         };
         report.core = findings.violations.first().map(|first| first.core.clone()).unwrap_or_default();
         for violation in findings.violations {
@@ -67,10 +81,15 @@ impl Judge for SplitBrain {
             }
             report.explanation.extend(violation.lines.into_iter().map(|line| format!("  {line}")));
         }
-        report.explanation.extend(believed.words(acted));
+        for (summary, lines) in findings.doubts {
+            report.explanation.extend((summary != report.summary).then_some(summary));
+            report.explanation.extend(lines.into_iter().map(|line| format!("  {line}")));
+        }
+        report.explanation.extend(overlap.remark(two_leaders));
         report.figures = findings.figures.into_iter().map(|(name, value)| (name.into(), value)).collect();
-        report.figure("two_believed_ms", believed.total().as_secs_f64() * 1e3);
-        report.figure("duels", believed.times() as f64);
+        report.figure("two_believed_ms", overlap.total().as_secs_f64() * 1e3);
+        report.figure("duels", overlap.times() as f64);
+        report.cover("writes attributed", findings.attributed, writes);
         if !leaderless {
             let elections = election::Elections::of(run);
             report.explanation.extend(elections.remark(run));
@@ -92,6 +111,10 @@ fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
 #[derive(Default)]
 struct Findings {
     violations: Vec<Violation>,
+    /// Possible violations that the history cannot prove: a summary and its explanation.
+    doubts: Vec<(String, Vec<String>)>,
+    /// How many acknowledged writes are known to come from a node in a known term or role.
+    attributed: usize,
     figures: BTreeMap<&'static str, f64>,
 }
 
@@ -103,6 +126,11 @@ struct Violation {
 }
 
 impl Findings {
+    /// Adds one shard's count to a metric.
+    fn count(&mut self, name: &'static str, count: usize) {
+        *self.figures.entry(name).or_default() += count as f64;
+    }
+
     fn violation(&mut self, summary: String, lines: Vec<String>) {
         self.shown_by(Vec::new(), summary, lines);
     }

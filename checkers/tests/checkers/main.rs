@@ -2,8 +2,12 @@
 
 mod arbitrary;
 mod check;
+mod coverage;
 mod growing;
 mod notation;
+mod read_back;
+mod roles;
 mod search;
+
 mod size;
 mod stories;

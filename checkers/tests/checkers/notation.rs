@@ -10,6 +10,9 @@
 //! fault 1 partition n1 | n2 n3 : 10 50        (proven; `unproven`, `unhealed`, `unmeasured` after)
 //! say n1 leads 0         : 10
 //! say n2 follows 1       : 10
+//! say n1 leads -          : 10                (no term)
+//! polls n1               : 10 900            (the role is confirmed every 100 ms)
+//! shard n1 a             : 0
 //! say n1 digest 64 abc   : 10
 //! phase recovery         : 80
 //! nodes n1 n2 n3
@@ -20,9 +23,10 @@
 
 use duress_checkers::mutex::LockOp;
 use duress_checkers::register::RegisterOp;
+use duress_history::observed::{ROLE_POLLS, SHARD};
 use duress_history::{
-    Client, Completion, Event, EventKind, Evidence, FaultEvent, Function, Header, Invocation, NodeReport, Op, Outcome,
-    Phase, Process, Stage, Time, Value,
+    Client, Completion, Event, EventKind, Evidence, Fact, FaultEvent, Function, Header, Invocation, NodeReport, Op,
+    Outcome, Phase, Process, Sample, Stage, Time, Value,
 };
 
 /// The history that a text describes.
@@ -95,6 +99,16 @@ fn parse_line(line: &str, events: &mut Vec<Event>) -> Option<()> {
                 _ => return None,
             }
             events.push(Event { time: start, kind: EventKind::Observation(report) });
+        }
+        ["polls", node] => {
+            for at in (start.0..=time(when.get(1)?)?.0).step_by(100_000_000) {
+                let sample = Sample { host: (*node).into(), what: ROLE_POLLS.into(), value: 0.0 };
+                events.push(Event { time: Time(at), kind: EventKind::Sample(sample) });
+            }
+        }
+        ["shard", node, name] => {
+            let fact = Fact { node: (*node).into(), what: SHARD.into(), value: value(name) };
+            events.push(Event { time: start, kind: EventKind::Fact(fact) });
         }
         ["fault", id, kind, words @ ..] => fault(id.parse().ok()?, kind, words, start, &when, events)?,
         [process, client, op @ ..] => {

@@ -12,7 +12,7 @@ use duress_history::{Op, Operation};
 use duress_hunt::Case;
 use duress_kit::Image;
 use duress_machine::client::Policy;
-use duress_run::{Plan, Target};
+use duress_run::{Plan, SelfTest, Target};
 use duress_scenario::{Limits, Scenario};
 use duress_seed::Seed;
 use duress_workloads::{Chosen, Generator, Size};
@@ -68,9 +68,14 @@ pub(crate) fn places(scenario: &Scenario) -> Result<Places, Failure> {
 pub(crate) fn assemble(scenario: &Scenario, directory: &Path) -> Result<Assembled, Failure> {
     let seed = Seed(scenario.seed.ok_or_else(|| Failure::Usage("the stored scenario has no seed".into()))?);
     let policy = policy(scenario);
+    // What both worlds are asked for is worked out in one place.
+    let mut course = Case::of(scenario).plan(policy.timeout).course;
+    if scenario.workload.ops().is_none() {
+        course.min_time = course.time;
+    }
     let plan = Plan {
-        // What both worlds are asked for is worked out in one place.
-        course: Case::of(scenario).plan(policy.timeout).course,
+        course,
+        self_test: self_test(scenario)?,
         directory: directory.to_path_buf(),
         ready: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
@@ -86,6 +91,18 @@ pub(crate) fn assemble(scenario: &Scenario, directory: &Path) -> Result<Assemble
         None => Arc::new(Machines::new(scenario, seed.derive("target"), policy)?),
     };
     Ok(Assembled { plan, target, generator })
+}
+
+/// How the client of a user's own system is tested before the workload; `None` if it is not.
+fn self_test(scenario: &Scenario) -> Result<Option<SelfTest>, Failure> {
+    let options = scenario.target.options();
+    let wanted = plugs::of(scenario)?.programs().is_some_and(|programs| programs.tests_client(options));
+    let Chosen { workload, options } = workload(scenario);
+    let functions = workload.functions(&options);
+    let (writes, cas) = (functions.contains(&"write"), functions.contains(&"cas"));
+    let facts = scenario.target.facts();
+    let applies = wanted && workload.name() == "register" && (writes || cas) && facts.serves("write");
+    Ok(applies.then_some(SelfTest { cas, any_key: facts.probe == "write" }))
 }
 
 /// The workload with what it is judged by.

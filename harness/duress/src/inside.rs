@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_history::Phase;
-use duress_run::{Progress, Wish};
+use duress_run::{Progress, RunError, Wish};
 use duress_scenario::Scenario;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::mpsc;
@@ -58,6 +58,8 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
     let mut assembled = assemble::assemble(&scenario, directory.path())?;
     if directory.script().exists() {
         assembled.generator = conform::read(&directory.script())?.generator();
+        // The script decides when the run ends.
+        assembled.plan.course.min_time = Duration::ZERO;
     }
     assembled.plan.capture = args.pcap.then(|| directory.capture());
     if args.stop_on_violation {
@@ -100,7 +102,10 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
         }
         // Nobody sees the standard error of a cluster that is kept in the background.
         let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}"));
-        ended.map_err(|e| Failure::infrastructure("the run failed", e))
+        ended.map_err(|e| match e {
+            RunError::SelfTest(_) => Failure::Usage(e.to_string()),
+            e => Failure::infrastructure("the run failed", e),
+        })
     })?;
     let text = serde_json::to_string_pretty(&ended).map_err(|e| Failure::infrastructure("can't write run.json", e))?;
     std::fs::write(directory.ended(), text + "\n").map_err(|e| Failure::infrastructure("can't write run.json", e))?;

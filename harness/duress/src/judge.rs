@@ -145,6 +145,10 @@ fn facts(directory: &RunDir) -> Vec<terminal::Fact> {
     if ended.interrupted {
         facts.push(("interrupted after".to_string(), seconds(ended.main)));
     }
+    if ended.history_full {
+        let why = format!("{}, because the history reached `limits.history_events`", seconds(ended.main));
+        facts.push(("stopped after".to_string(), why));
+    }
     if ended.seen_enough {
         facts.push(("stopped after".to_string(), format!("{}, because of a violation", seconds(ended.main))));
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use duress_driver::control;
 use duress_history::{Host, Op, Process};
-use duress_kit::{AsPrograms, Hosts, Place, Program, Said};
+use duress_kit::{AsPrograms, Hosts, Notice, Place, Program, Said};
 use duress_plug::Opts;
 use duress_run::{ClientReport, Ending, NodeMessage, ProcessPlan, Target, TargetError};
 use duress_scenario::Scenario;
@@ -76,6 +76,15 @@ impl Target for Programs {
 
     fn node_message(&self, _node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
         let text: String = control::decode(frame).map_err(|e| TargetError(format!("an attendant's frame: {e}")))?;
+        if let Ok(notice) = serde_json::from_str(&text) {
+            return Ok(match notice {
+                Notice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
+                Notice::SetupFailed(why) => Some(NodeMessage::SetupFailed(why)),
+                Notice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                Notice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
+                _ => None,
+            });
+        }
         let said = serde_json::from_str(&text).map_err(|e| TargetError(format!("an attendant said {text:?}: {e}")))?;
         Ok(Some(match said {
             Said::Ready => NodeMessage::Ready,

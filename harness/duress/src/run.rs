@@ -149,6 +149,11 @@ pub(crate) fn carry_out(
     show: impl FnOnce(&judge::Judged),
 ) -> Result<judge::Judged, Failure> {
     let (status, stops) = inside(backend, directory.path(), how)?;
+    if status.code() == Some(exit::USAGE.into()) {
+        stops.over();
+        let log = directory.log();
+        return Err(Failure::Usage(format!("the scenario is misconfigured; the reason is in {}", log.display())));
+    }
     // A run that could not be carried out is judged all the same, for whoever looks into it.
     let mut judged = judge::judge(directory, scenario);
     // The first is how whoever keeps a cluster ends it.

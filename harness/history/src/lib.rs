@@ -8,6 +8,7 @@
 mod event;
 pub mod formats;
 pub mod jsonl;
+pub mod observed;
 mod op;
 mod operation;
 mod pair;

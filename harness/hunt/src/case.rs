@@ -77,6 +77,7 @@ impl Case {
                 clients: scenario.client_names(),
                 concurrency: usize::from(scenario.workload.concurrency()),
                 time: scenario.time,
+                min_time: self.last_fault_start(),
                 schedule: self.schedule.clone(),
                 seed: self.seed(),
                 recovery: scenario.limits.recovery,
@@ -95,6 +96,15 @@ impl Case {
             startup: self.startup,
             weighs: self.weighs,
         }
+    }
+
+    /// When the last timed fault starts. Zero if the number of operations is limited: that limit ends the run.
+    fn last_fault_start(&self) -> Duration {
+        if self.scenario.workload.ops().is_some() || !self.operations.is_all() {
+            return Duration::ZERO;
+        }
+        let starts = self.schedule.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at);
+        starts.filter(|at| *at < self.scenario.time).max().unwrap_or_default()
     }
 
     /// The scenario that a file holds: without faults, which the schedule says.

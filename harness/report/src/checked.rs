@@ -102,6 +102,9 @@ impl Checked<'_> {
         for report in &self.results.reports {
             let word = terminal::paint(report.verdict, &format!("{:<8}", report.verdict.to_string()), options);
             let _ = writeln!(text, "{word} {:<17} {}", report.checker, report.summary);
+            if let Some(coverage) = terminal::coverage(report) {
+                let _ = writeln!(text, "  Coverage: {coverage}.");
+            }
             let folded = if explain { 0..0 } else { LINES..report.explanation.len().saturating_sub(LAST_LINES) };
             for (at, line) in report.explanation.iter().enumerate() {
                 if folded.len() < 2 || !folded.contains(&at) {

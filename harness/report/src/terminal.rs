@@ -110,6 +110,7 @@ pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options:
         let word = paint(report.verdict, &format!("{:<8}", report.verdict.to_string()), options);
         let _ = writeln!(text, "{word} {:<17} {}", report.checker, report.summary);
     }
+    push_coverage(&mut text, results);
     for report in results.reports.iter().filter(|report| !report.explanation.is_empty()) {
         push_explanation(&mut text, report, options);
     }
@@ -121,6 +122,21 @@ pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options:
     }
     text.push('\n');
     text
+}
+
+/// A checker's coverage as one line: "80 of 100 keys read back". `None` if it reports none.
+pub(crate) fn coverage(report: &Report) -> Option<String> {
+    let measures: Vec<String> = report.coverage().iter().map(ToString::to_string).collect();
+    (!measures.is_empty()).then(|| measures.join(", "))
+}
+
+/// Appends how much each checker examined.
+pub(crate) fn push_coverage(text: &mut String, results: &Results) {
+    let lines = results.reports.iter().filter_map(|report| Some((&report.checker, coverage(report)?)));
+    for (index, (checker, coverage)) in lines.enumerate() {
+        let heading = if index == 0 { "\ncoverage" } else { "        " };
+        let _ = writeln!(text, "{heading} {checker:<17} {coverage}");
+    }
 }
 
 pub(crate) fn push_table(text: &mut String, table: &Table, options: Options) {

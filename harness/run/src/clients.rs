@@ -1,12 +1,12 @@
 //! The clients: slots that take operations from the generator, hand them to client hosts, and
 //! record how they end.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_history::{Client, Completion, EventKind, Host, Invocation, Op, Outcome, Process, Value};
+use duress_history::{Client, Completion, EventKind, Function, Host, Invocation, Op, Outcome, Process, Value};
 use duress_workloads::client::{Resource, Write, at_work};
 use duress_workloads::{Generator, Next, Slot};
 use smol_str::SmolStr;
@@ -14,6 +14,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cluster::Cluster;
 use crate::{ClientReport, Plan, Progress, Recorder};
+
+/// Process numbers from here on belong to operations that are not recorded. It fits a 32-bit client program.
+const UNRECORDED: u64 = 1 << 30;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -30,6 +33,8 @@ pub(crate) struct Clients {
     resource: Mutex<Resource>,
     /// Why the last operation did not succeed that didn't.
     last_error: Mutex<Option<SmolStr>>,
+    /// The keys that manual operations wrote. The workload's generator does not know them.
+    manual_keys: Mutex<BTreeSet<Value>>,
     /// They ask the first so many nodes.
     asked: usize,
     /// A call may take this long before the client host is given up on.
@@ -83,6 +88,7 @@ impl Clients {
             resource: Mutex::new(Resource::new(plan.course.fencing)),
             asked: plan.course.asked,
             last_error: Mutex::default(),
+            manual_keys: Mutex::default(),
             patience: plan.course.patience,
         })
     }
@@ -105,15 +111,30 @@ impl Clients {
         Process(self.next_process.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Carries out one operation and records both its ends. After an indeterminate one the seat
-    /// has a new process.
+    /// A seat for operations that are not recorded. It takes no process number from the history's sequence.
+    pub(crate) fn unnumbered_seat(&self, node: usize) -> Seat {
+        let process = Process(UNRECORDED + node as u64);
+        let node = node % self.asked;
+        Seat { process, sequence: 0, client: 0, node, first: node }
+    }
+
+    /// Performs a manual operation, and remembers the key that it writes for the final reads.
+    pub(crate) async fn perform_manually(&self, seat: &mut Seat, op: Op) -> Completion {
+        if matches!(op.f, Function::Write | Function::Cas) && !op.is_probe() {
+            lock(&self.manual_keys).extend(op.key.clone());
+        }
+        self.perform(seat, op).await
+    }
+
+    /// The keys that manual operations wrote, in order.
+    pub(crate) fn manual_keys(&self) -> BTreeSet<Value> {
+        lock(&self.manual_keys).clone()
+    }
+
+    /// Performs one operation and records its invocation and completion. After an indeterminate outcome the seat
+    /// continues as a new process.
     pub(crate) async fn perform(&self, seat: &mut Seat, op: Op) -> Completion {
-        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
-        let (done, end) = oneshot::channel();
-        seat.sequence += 1;
         let began = Instant::now();
-        let frame = self.cluster.target.invoke(call, seat.process, seat.sequence, &op, seat.first);
-        lock(&self.calls).insert(call, Waiting { op: op.clone(), since: Instant::now(), client: seat.client, done });
         self.recorder.record(EventKind::Invoke(Invocation {
             process: seat.process,
             client: Some(Client {
@@ -122,6 +143,26 @@ impl Clients {
             }),
             op: op.clone(),
         }));
+        let completion = self.call(seat, op).await;
+        if let Some(error) = &completion.error {
+            *lock(&self.last_error) = Some(error.clone());
+        }
+        self.recorder.record(EventKind::Complete(completion.clone()));
+        self.progress.operation(completion.outcome, began.elapsed());
+        if completion.outcome == Outcome::Info {
+            seat.process = self.new_process();
+            seat.sequence = 0;
+        }
+        completion
+    }
+
+    /// Sends one operation to the seat's client host and waits for the outcome. Records nothing.
+    pub(crate) async fn call(&self, seat: &mut Seat, op: Op) -> Completion {
+        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let (done, end) = oneshot::channel();
+        seat.sequence += 1;
+        let frame = self.cluster.target.invoke(call, seat.process, seat.sequence, &op, seat.first);
+        lock(&self.calls).insert(call, Waiting { op: op.clone(), since: Instant::now(), client: seat.client, done });
         self.cluster.tell_client(seat.client, frame);
         let done = match tokio::time::timeout(self.patience, end).await {
             Ok(Ok(done)) => done,
@@ -138,7 +179,7 @@ impl Clients {
             (Some(node), Outcome::Ok) if self.cluster.target.sticky() => node,
             _ => seat.node,
         };
-        let completion = Completion {
+        Completion {
             process: seat.process,
             outcome: done.outcome,
             op,
@@ -146,17 +187,7 @@ impl Clients {
             error: done.error,
             node: done.node.and_then(|node| self.cluster.node_names.get(node).cloned()),
             term: done.term,
-        };
-        if let Some(error) = &completion.error {
-            *lock(&self.last_error) = Some(error.clone());
         }
-        self.recorder.record(EventKind::Complete(completion.clone()));
-        self.progress.operation(completion.outcome, began.elapsed());
-        if completion.outcome == Outcome::Info {
-            seat.process = self.new_process();
-            seat.sequence = 0;
-        }
-        completion
     }
 
     /// Why the last operation did not succeed that didn't.
@@ -165,7 +196,7 @@ impl Clients {
     }
 
     /// Takes in what the client hosts say, until they are gone.
-    pub(crate) async fn listen(self: Arc<Self>, mut frames: mpsc::UnboundedReceiver<Vec<u8>>) {
+    pub(crate) async fn listen(self: Arc<Self>, mut frames: mpsc::Receiver<Vec<u8>>) {
         while let Some(frame) = frames.recv().await {
             match self.cluster.target.client_report(&frame) {
                 Ok(ClientReport::Done { call, outcome, result, error, node, term }) => {

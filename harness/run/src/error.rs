@@ -57,6 +57,20 @@ pub enum RunError {
         /// How that ends.
         end: End,
     },
+    /// A setup command of a node did not succeed in time.
+    #[error("the setup of {node} failed: {why}")]
+    Setup {
+        /// The node on which the command ran.
+        node: Host,
+        /// The command, its exit status and its output.
+        why: String,
+    },
+    /// The client gave wrong results in its self-test: a configuration error.
+    #[error(
+        "the client failed its self-test, before any fault: {0}\nCheck the operations under `target.client`. To test a \
+         system that is meant to behave like this, set `target.client.self_test: false`."
+    )]
+    SelfTest(String),
     /// The network is broken before anything was done to it.
     #[error("before any fault, probes did not get through: {0}")]
     Network(String),

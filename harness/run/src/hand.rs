@@ -218,7 +218,7 @@ impl Hands {
                         if asked {
                             seat.ask(first);
                         }
-                        let completion = hands.clients.perform(&mut seat, op).await;
+                        let completion = hands.clients.perform_manually(&mut seat, op).await;
                         hands.cluster.conducting.operation();
                         let _ = answer.send(Ok(completion));
                     });

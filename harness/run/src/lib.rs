@@ -21,8 +21,11 @@ mod nemesis;
 mod panics;
 mod phases;
 mod plan;
+mod probes;
 mod progress;
+mod read_back;
 mod recorder;
+mod self_test;
 mod skews;
 mod target;
 
@@ -33,4 +36,5 @@ pub use phases::run;
 pub use plan::{Ended, Plan, Stop};
 pub use progress::{Progress, Snapshot};
 pub use recorder::{Onlooker, Recorder};
+pub use self_test::SelfTest;
 pub use target::{ClientReport, Ending, Moved, NodeMessage, ProcessPlan, Tampered, Target, TargetError};

@@ -1,14 +1,14 @@
 //! A run, phase by phase.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use duress_backend::{Backend, HostSpec, Options};
 use duress_conductor::Wake;
-use duress_history::{EventKind, Header, Outcome, Phase, Time};
-use duress_workloads::{FinalOp, Generator, probe};
+use duress_history::{EventKind, Header, Phase, Time};
+use duress_workloads::Generator;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -17,7 +17,14 @@ use crate::cluster::Cluster;
 use crate::error::End;
 use crate::hand::Hands;
 use crate::nemesis::Nemesis;
+use crate::probes::Answering::{All, Any};
+use crate::probes::serves;
+use crate::read_back::read_back;
 use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, needs, panics};
+
+/// How many replies of client hosts may wait for the controller. When the queue is full, the hosts' control
+/// channels are not read until it has room.
+const MAX_QUEUED_REPLIES: usize = 4096;
 
 /// Carries out a run. Must be called in a process that the back end has
 /// [prepared](Backend::prepare), on a current-thread tokio runtime.
@@ -105,7 +112,7 @@ async fn go(
         disks: plan.hand.is_some() || plan.harms_disks(),
     };
     let site = backend.up(&hosts, &options)?;
-    let (client_frames, frames) = mpsc::unbounded_channel();
+    let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
     let (waker, woken) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
@@ -180,6 +187,12 @@ async fn phases(
         Some(true) => {}
     }
     ended.serving = began.elapsed();
+    if let Some(self_test) = plan.self_test {
+        let Some(tested) = unless_stopped(&mut stop, self_test.run(&clients, all.len(), plan.ready)).await else {
+            return stopped_early(&cluster, ended);
+        };
+        tested?;
+    }
 
     enter(recorder, &progress, Phase::Main);
     let cpu = (cluster.site.cpu_time(), cluster.cpu_times().1);
@@ -214,8 +227,11 @@ async fn phases(
         tokio::select! {
             () = tokio::time::sleep(plan.course.time) => {}
             () = stopped(&mut stop) => ended.interrupted = true,
-            () = async { while slots.join_next().await.is_some() {} } => {}
-            () = enough(&progress, plan.course.max_operations) => {}
+            () = async {
+                while slots.join_next().await.is_some() {}
+                tokio::time::sleep_until(main + plan.course.min_time).await;
+            } => {}
+            () = enough(&progress, plan.course.max_operations) => ended.history_full = true,
             () = recorder.seen_enough() => ended.seen_enough = true,
         }
     }
@@ -243,7 +259,7 @@ async fn phases(
     }
 
     enter(recorder, &progress, Phase::Recovery);
-    let healed = Instant::now();
+    let (healed, main_phase) = (Instant::now(), ended.main);
     nemesis.repair().await?;
     let last = async {
         while slots.join_next().await.is_some() {}
@@ -252,7 +268,7 @@ async fn phases(
         }
         let recovery = healed.elapsed();
         enter(recorder, &progress, Phase::Final);
-        finale(plan, &cluster, &clients, &generator).await;
+        read_back(plan, &cluster, &clients, &generator, main_phase).await;
         Some(recovery)
     };
     let last = if ended.interrupted { None } else { unless_stopped(&mut stop, last).await };
@@ -293,112 +309,5 @@ async fn enough(progress: &Progress, operations: u64) {
         if seen.ok + seen.fail + seen.info >= operations {
             return;
         }
-    }
-}
-
-use Answering::{All, Any};
-
-/// Which nodes have to answer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Answering {
-    Any,
-    All,
-}
-
-/// Asks nodes, all at the same time and again and again, until they have answered an operation.
-async fn serves(
-    clients: &Arc<Clients>,
-    function: &'static str,
-    nodes: &[usize],
-    within: Duration,
-    which: Answering,
-) -> bool {
-    static NUMBER: AtomicU64 = AtomicU64::new(0);
-    let mut asked = tokio::task::JoinSet::new();
-    let deadline = Instant::now() + within;
-    for node in nodes.iter().copied() {
-        let clients = clients.clone();
-        let mut seat = clients.extra_seat(node, node);
-        asked.spawn(async move {
-            for _ in 0..PROBES {
-                // About something of its own each time, so that what becomes of a probe never matters.
-                let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-                let op = probe(function, number);
-                if clients.perform(&mut seat, op).await.outcome == Outcome::Ok {
-                    return true;
-                }
-                if Instant::now() > deadline {
-                    return false;
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            false
-        });
-    }
-    let all = tokio::time::timeout_at(deadline, async {
-        let mut answered = true;
-        while let Some(result) = asked.join_next().await {
-            let ok = result.unwrap_or(false);
-            if ok && which == Any {
-                // The others' probes end by themselves.
-                asked.detach_all();
-                return true;
-            }
-            answered &= ok;
-        }
-        answered && which == All
-    });
-    all.await.unwrap_or(false)
-}
-
-/// How often a node is asked whether it serves; at 20 ms apart, more than fits in any bound.
-const PROBES: usize = 2000;
-
-/// The last questions: every node has had the time to catch up, nothing disturbs.
-async fn finale(
-    plan: &Plan,
-    cluster: &Arc<Cluster>,
-    clients: &Arc<Clients>,
-    generator: &Arc<Mutex<Box<dyn Generator>>>,
-) {
-    tokio::time::sleep(plan.settle).await;
-    if cluster.target.has_log() {
-        let converged = async {
-            while !agreed(cluster, plan.course.asked) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        if tokio::time::timeout(plan.course.recovery, converged).await.is_err() {
-            tracing::warn!("the nodes did not come to the same log position within {:?}", plan.course.recovery);
-        }
-    }
-    let operations = generator.lock().unwrap_or_else(std::sync::PoisonError::into_inner).finale();
-    let mut asked = tokio::task::JoinSet::new();
-    for (number, FinalOp { node, op }) in operations.into_iter().enumerate() {
-        let clients = clients.clone();
-        let mut seat = clients.extra_seat(number, node);
-        let generator = generator.clone();
-        asked.spawn(async move {
-            let mut next = Some(op);
-            while let Some(op) = next {
-                let completion = clients.perform(&mut seat, op).await;
-                next = generator.lock().unwrap_or_else(std::sync::PoisonError::into_inner).follow_up(node, &completion);
-            }
-        });
-        // As many at a time as in the main phase.
-        if asked.len() >= plan.course.concurrency.max(1) {
-            asked.join_next().await;
-        }
-    }
-    while asked.join_next().await.is_some() {}
-}
-
-/// Whether all nodes that clients ask say that they have the same log.
-fn agreed(cluster: &Cluster, asked: usize) -> bool {
-    let reports = cluster.reports();
-    let mut positions = reports.iter().take(asked).map(|report| report.as_ref().map(|r| (r.index, r.digest)));
-    match positions.next() {
-        Some(Some(first)) => positions.all(|position| position == Some(first)),
-        _ => false,
     }
 }

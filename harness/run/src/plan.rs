@@ -11,12 +11,14 @@ use smol_str::SmolStr;
 use tokio::sync::watch;
 
 use crate::needs::needs_disk;
-use crate::{Hand, Onlooker};
+use crate::{Hand, Onlooker, SelfTest};
 
 /// What is to be run.
 pub struct Plan {
     /// What every world is asked for alike.
     pub course: Course,
+    /// The test of the client that precedes the workload, if there is one.
+    pub self_test: Option<SelfTest>,
     /// The run directory; it exists, and `history.jsonl` in it does not.
     pub directory: PathBuf,
     /// How long a node may take to become ready.
@@ -64,6 +66,9 @@ pub struct Ended {
     /// The onlooker ended the main phase before its time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seen_enough: bool,
+    /// The history reached `limits.history_events`, which ended the main phase early.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_full: bool,
     /// CPU time of the harness in the main phase: fabric, clients' slots, nemesis, recorder.
     pub harness_cpu: Duration,
     /// CPU time of the client hosts in the main phase.

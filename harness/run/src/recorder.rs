@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -13,6 +14,10 @@ use tokio::sync::watch;
 /// Looks at every event of a run as it is recorded, and says whether it has seen enough for the main
 /// phase to end. It is called on a thread of its own.
 pub type Onlooker = Box<dyn FnMut(&Event) -> bool + Send>;
+
+/// How many events may wait for the writer. A disk that falls further behind ends the run, because neither
+/// dropping events nor delaying clients and faults would leave a truthful history.
+const MAX_QUEUED: usize = 500_000;
 
 /// Records events in the order in which they happen and streams them to a file.
 ///
@@ -29,8 +34,11 @@ struct Shared {
     line: Mutex<Option<Sender<Event>>>,
     /// Whether the onlooker has seen enough.
     enough: watch::Receiver<bool>,
-    /// Whether the writer has met an error.
-    broken: watch::Receiver<bool>,
+    /// How many events have been recorded and not yet taken by the writer.
+    queued: Arc<AtomicUsize>,
+    max_queued: usize,
+    /// Whether the writer has met an error, or its queue has overflowed.
+    broken: watch::Sender<bool>,
     writer: Mutex<Option<JoinHandle<io::Result<()>>>>,
 }
 
@@ -40,13 +48,23 @@ impl Recorder {
     /// # Errors
     /// When the file exists or can't be made.
     pub fn create(path: &Path, onlooker: Option<Onlooker>) -> io::Result<Recorder> {
-        let file = std::fs::File::create_new(path)?;
+        Recorder::writing_to(std::fs::File::create_new(path)?, onlooker, MAX_QUEUED)
+    }
+
+    fn writing_to(
+        file: impl Write + Send + 'static,
+        onlooker: Option<Onlooker>,
+        max_queued: usize,
+    ) -> io::Result<Self> {
         let (sender, receiver) = channel();
         let (seen, enough) = watch::channel(false);
-        let (failed, broken) = watch::channel(false);
+        let (broken, queued) = (watch::Sender::new(false), Arc::new(AtomicUsize::new(0)));
+        let (failed, waiting) = (broken.clone(), queued.clone());
         let writer = std::thread::Builder::new().name("recorder".into()).spawn(move || {
-            let result = write_all(receiver, file, onlooker, &seen);
-            failed.send_replace(result.is_err());
+            let result = write_all(receiver, file, onlooker, &seen, &waiting);
+            if result.is_err() {
+                failed.send_replace(true);
+            }
             result
         })?;
         Ok(Recorder {
@@ -54,6 +72,8 @@ impl Recorder {
                 started: Instant::now(),
                 line: Mutex::new(Some(sender)),
                 enough,
+                queued,
+                max_queued,
                 broken,
                 writer: Mutex::new(Some(writer)),
             }),
@@ -78,13 +98,18 @@ impl Recorder {
     /// Waits until events can't be written any more, for instance because the disk is full; for ever
     /// if that never happens. [`finish`](Recorder::finish) tells why.
     pub async fn broken(&self) {
-        becomes_true(self.shared.broken.clone()).await;
+        becomes_true(self.shared.broken.subscribe()).await;
     }
 
     /// Records an event as happening now. After [`finish`](Recorder::finish) it is dropped.
     pub fn record(&self, kind: EventKind) -> Time {
-        let line = self.shared.line.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut line = self.shared.line.lock().unwrap_or_else(PoisonError::into_inner);
         let time = self.now();
+        if line.is_some() && self.shared.queued.fetch_add(1, Ordering::Relaxed) >= self.shared.max_queued {
+            // Closing the queue leaves a history without gaps, which only ends early.
+            *line = None;
+            self.shared.broken.send_replace(true);
+        }
         if let Some(sender) = &*line {
             // A writer that is gone has met an error, which `finish` reports.
             let _ = sender.send(Event { time, kind });
@@ -100,6 +125,9 @@ impl Recorder {
         self.shared.line.lock().unwrap_or_else(PoisonError::into_inner).take();
         let writer = self.shared.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         match writer.map(JoinHandle::join) {
+            Some(Ok(Ok(()))) if *self.shared.broken.borrow() => {
+                Err(io::Error::other(format!("the disk fell more than {} events behind", self.shared.max_queued)))
+            }
             Some(Ok(result)) => result,
             Some(Err(_)) => Err(io::Error::other("the history's writer panicked")),
             None => Ok(()),
@@ -116,12 +144,14 @@ async fn becomes_true(mut seen: watch::Receiver<bool>) {
 /// Writes events as they come; whatever has come while the last write went on goes out in one.
 fn write_all(
     events: Receiver<Event>,
-    mut file: std::fs::File,
+    mut file: impl Write,
     mut onlooker: Option<Onlooker>,
     seen: &watch::Sender<bool>,
+    queued: &AtomicUsize,
 ) -> io::Result<()> {
     let mut buffer = Vec::new();
     let mut show = |event: &Event| {
+        queued.fetch_sub(1, Ordering::Relaxed);
         if let Some(looks_on) = &mut onlooker
             && looks_on(event)
         {
@@ -140,4 +170,29 @@ fn write_all(
         file.write_all(&buffer)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::os::unix::net::UnixStream;
+
+    use duress_history::Phase;
+
+    use super::*;
+
+    #[test]
+    fn a_stalled_disk_ends_the_recording_instead_of_filling_memory() {
+        // A socket that nobody reads blocks the writer once its buffer is full.
+        let (file, mut reader) = UnixStream::pair().unwrap();
+        let recorder = Recorder::writing_to(file, None, 100).unwrap();
+        for _ in 0..100_000 {
+            recorder.record(EventKind::Phase { phase: Phase::Main });
+        }
+        assert!(*recorder.shared.broken.borrow());
+        let mut written = String::new();
+        reader.read_to_string(&mut written).unwrap();
+        assert!((100..100_000).contains(&written.lines().count()));
+        assert_eq!(recorder.finish().unwrap_err().to_string(), "the disk fell more than 100 events behind");
+    }
 }

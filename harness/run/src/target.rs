@@ -69,6 +69,19 @@ pub enum NodeMessage {
         /// How many bytes, where they are counted.
         bytes: Option<u64>,
     },
+    /// A setup command has started, and is retried for this long.
+    SetupStarted(Duration),
+    /// A setup command never succeeded, for this reason. The node will not become ready.
+    SetupFailed(String),
+    /// A poll found the role unchanged. Carries the number of such polls in this incarnation.
+    RoleConfirmed(u64),
+    /// A sidecar has exited.
+    SidecarExited {
+        /// The sidecar's name in the scenario.
+        name: String,
+        /// Its exit status as a shell reports it: 128 plus the number of a fatal signal.
+        status: i32,
+    },
     /// It harms its messages as it was told to by [`Target::tamper`].
     Tampered(Tampered),
     /// It asks for another node, counted from zero, to be shut off.

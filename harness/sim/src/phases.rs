@@ -126,8 +126,9 @@ impl Running<'_> {
     /// A slot has nothing more to do.
     pub(crate) fn slot_done(&mut self) {
         self.s.slots_left -= 1;
+        let elapsed = self.s.now - self.s.main_began;
         match self.s.stage {
-            Stage::Main if self.s.slots_left == 0 => self.main_over(),
+            Stage::Main if self.s.slots_left == 0 && elapsed >= nanos(self.plan.course.min_time) => self.main_over(),
             Stage::Draining => self.drained(),
             _ => {}
         }

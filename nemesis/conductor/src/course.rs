@@ -22,6 +22,9 @@ pub struct Course {
     pub concurrency: usize,
     /// How long the main phase lasts.
     pub time: Duration,
+    /// The main phase goes on for [`time`](Course::time) if the clients finish earlier than this. At a low rate
+    /// their last operation can precede a scheduled fault. Invariant: `min_time <= time`.
+    pub min_time: Duration,
     /// What is done to the target meanwhile, in the order of its injection.
     pub schedule: Vec<Timed>,
     /// Fixes everything that is asked for.
@@ -52,6 +55,7 @@ impl Default for Course {
             clients: Vec::new(),
             concurrency: 0,
             time: Duration::ZERO,
+            min_time: Duration::ZERO,
             schedule: Vec::new(),
             seed: Seed(0),
             recovery: Duration::from_secs(15),

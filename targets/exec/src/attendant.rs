@@ -1,7 +1,8 @@
-//! Whoever attends to one node: sees that it is ready, sets it up, and tells what role it has.
+//! The attendant of a node: waits until it is ready, runs its setup commands, polls its role and watches its
+//! sidecars.
 //!
-//! A process of its own, beside the node and on the same host, so that no fault of links hides what it
-//! sees. It ends when its controller is gone.
+//! The attendant is a separate process on the node's host, so network faults do not hide the node from it. It exits
+//! when its control channel closes.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -11,19 +12,24 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_driver::control;
-use duress_history::{Host, NodeReport};
-use duress_kit::{Place, Said};
+use duress_history::observed::SHARD;
+use duress_history::{Fact, Host, NodeReport};
+use duress_kit::{Notice, Place, Said};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::look::{Follower, Looker, Seen, run as run_command};
+use crate::look::{Environment, Follower, Looker, Seen, run as run_command};
 use crate::plan::{Look, Role, Step};
+use crate::sidecars::ExitFile;
 
 /// How often it is looked whether a node is ready.
 const EAGER: Duration = Duration::from_millis(20);
 /// How often it is looked what role it has.
 const GLANCE: Duration = Duration::from_millis(150);
+/// One in this many polls that find the role unchanged is reported, to keep the history small.
+const POLLS_PER_CONFIRMATION: u64 = 2;
 /// After so long it is told what is waited for.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How long after a command has failed it is tried again.
@@ -43,6 +49,10 @@ pub(crate) struct Attendant {
     /// Is there if the node has been set up.
     pub(crate) set_up: PathBuf,
     pub(crate) role: Option<Role>,
+    /// The node's variables, which its readiness, setup and role commands get too.
+    pub(crate) environment: Environment,
+    /// Where the node's sidecars report their exits, if it has any.
+    pub(crate) sidecars: Option<ExitFile>,
 }
 
 /// Attends until the controller is gone.
@@ -50,7 +60,8 @@ pub(crate) fn run(attendant: Attendant, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         control.set_nonblocking(true)?;
-        let (mut orders, mut says) = tokio::net::UnixStream::from_std(control)?.into_split();
+        let (mut orders, says) = tokio::net::UnixStream::from_std(control)?.into_split();
+        let says = Mutex::new(says);
         // Nothing is ever ordered; the end of the channel is the end of the controller.
         let gone = async {
             let mut ignored = [0; 1024];
@@ -58,7 +69,8 @@ pub(crate) fn run(attendant: Attendant, control: UnixStream) -> io::Result<()> {
         };
         tokio::select! {
             () = gone => Ok(()),
-            end = attendant.attend(&mut says) => end,
+            end = attendant.attend(&says) => end,
+            end = attendant.watch_sidecars(&says) => end,
         }
     })
 }
@@ -70,9 +82,14 @@ pub(crate) type Says = tokio::net::unix::OwnedWriteHalf;
 ///
 /// # Errors
 /// If it is gone.
-pub(crate) async fn say(says: &mut Says, said: &Said) -> io::Result<()> {
+pub(crate) async fn say(says: &mut Says, said: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_string(said).map_err(io::Error::other)?;
     control::write(says, &text).await.map_err(io::Error::other)
+}
+
+/// Sends a message on a control channel that several tasks share.
+async fn send(says: &Mutex<Says>, message: &impl Serialize) -> io::Result<()> {
+    say(&mut *says.lock().await, message).await
 }
 
 impl Attendant {
@@ -83,13 +100,14 @@ impl Attendant {
         let (name, address) = place.hosts.nodes[place.node].clone();
         // What an earlier life has said is no news.
         let from = std::fs::metadata(&log).map_or(0, |log| log.len());
-        Attendant { name, address, log, from, ready, setup, set_up: folder.join("set-up"), role }
+        let set_up = folder.join("set-up");
+        Attendant { name, address, log, from, ready, setup, set_up, role, environment: Vec::new(), sidecars: None }
     }
 
-    async fn attend(&self, says: &mut Says) -> io::Result<()> {
+    async fn attend(&self, says: &Mutex<Says>) -> io::Result<()> {
         let log = || Follower::new(self.log.clone(), self.from);
         if let Some(look) = &self.ready {
-            let mut looker = Looker::new(look, self.address, log()).map_err(io::Error::other)?;
+            let mut looker = Looker::new(look, self.address, log(), &self.environment).map_err(io::Error::other)?;
             let mut tells = Some(Instant::now() + PATIENCE);
             while looker.look().await == Seen::Nothing {
                 sleep(EAGER).await;
@@ -100,20 +118,48 @@ impl Attendant {
         }
         let before = self.set_up.exists();
         for step in self.setup.iter().filter(|step| step.again || !before) {
-            self.carry_out(step).await?;
+            self.run_setup(step, says).await?;
         }
         File::create(&self.set_up)?;
-        say(says, &Said::Ready).await?;
+        send(says, &Said::Ready).await?;
         let Some(role) = &self.role else { return std::future::pending().await };
-        let mut looker = Looker::new(&role.look, self.address, log()).map_err(io::Error::other)?;
-        let mut last = None;
+        let looker = Looker::new(&role.look, self.address, log(), &self.environment).map_err(io::Error::other)?;
+        self.poll_role(role, looker, says).await
+    }
+
+    /// Reports every change of role, and confirms from time to time that the role is unchanged. A failed poll
+    /// confirms nothing, so the split-brain checker never relies on a role that could not be seen.
+    async fn poll_role(&self, role: &Role, mut looker: Looker, says: &Mutex<Says>) -> io::Result<()> {
+        if let Some(shard) = &role.shard {
+            let fact = Fact { node: self.name.clone(), what: SHARD.into(), value: shard.as_str().into() };
+            send(says, &Said::Fact(fact)).await?;
+        }
+        let (mut last, mut confirmations) = (None, 0);
         loop {
-            // One that can't be seen at the moment is what it was.
-            if let Some(report) = self.report(role, looker.look().await)
-                && last.as_ref() != Some(&report)
-            {
-                say(says, &Said::Report(report.clone())).await?;
-                last = Some(report);
+            let unchanged = match self.report(role, looker.look().await) {
+                Some(report) if last.as_ref() != Some(&report) => {
+                    send(says, &Said::Report(report.clone())).await?;
+                    last = Some(report);
+                    false
+                }
+                Some(_) => true,
+                None => last.is_some() && looker.is_caught_up(),
+            };
+            confirmations += u64::from(unchanged);
+            if unchanged && confirmations.is_multiple_of(POLLS_PER_CONFIRMATION) {
+                send(says, &Notice::RoleConfirmed(confirmations)).await?;
+            }
+            sleep(GLANCE).await;
+        }
+    }
+
+    /// Reports the exit of each sidecar.
+    async fn watch_sidecars(&self, says: &Mutex<Says>) -> io::Result<()> {
+        let Some(file) = &self.sidecars else { return std::future::pending().await };
+        let mut exits = Follower::new(file.path.clone(), 0);
+        loop {
+            for notice in exits.news().iter().filter_map(|line| file.parse(line)) {
+                send(says, &notice).await?;
             }
             sleep(GLANCE).await;
         }
@@ -129,18 +175,25 @@ impl Attendant {
         writeln!(log, "duress: {} is not ready: nobody answers at {}:{port}; {listens}", self.name, self.address)
     }
 
-    /// Runs a command of the set-up until it succeeds. One that doesn't keeps the node from being ready,
-    /// and the node's log says why.
-    async fn carry_out(&self, step: &Step) -> io::Result<()> {
+    /// Repeats a setup command until it succeeds. If its time runs out, the failure is reported and the node never
+    /// becomes ready.
+    async fn run_setup(&self, step: &Step, says: &Mutex<Says>) -> io::Result<()> {
+        send(says, &Notice::SetupStarted(step.within)).await?;
         let deadline = Instant::now() + step.within;
+        let mut failure = None;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let Err(why) = run_command(&step.run, left).await else { return Ok(()) };
+            let Err(why) = run_command(&step.run, &self.environment, left).await else { return Ok(()) };
+            // An attempt that the deadline cut short says less than the failure before it.
+            let why = failure.take().filter(|_| Instant::now() >= deadline).unwrap_or(why);
             if Instant::now() + AGAIN >= deadline {
+                let why = format!("`{}` {why}", step.run.join(" "));
                 let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
-                writeln!(log, "duress: the set-up of {} failed: `{}` {why}", self.name, step.run.join(" "))?;
+                writeln!(log, "duress: the setup of {} failed: {why}", self.name)?;
+                send(says, &Notice::SetupFailed(why.replace(char::is_control, " "))).await?;
                 return std::future::pending().await;
             }
+            failure = Some(why);
             sleep(AGAIN).await;
         }
     }
@@ -160,7 +213,7 @@ impl Attendant {
                 }
             },
         };
-        let leads = how.leads.contains(&role);
+        let leads = how.leads.iter().any(|leading| leading.to_lowercase() == role.to_lowercase());
         let term = term.and_then(|term| term.parse().ok());
         let (node, role) = (self.name.clone(), Some(role.into()));
         Some(NodeReport { node, role, leads, term, leader: None, index: None, digest: None })
@@ -211,12 +264,15 @@ mod tests {
             setup: Vec::new(),
             set_up: PathBuf::new(),
             role: None,
+            environment: Vec::new(),
+            sidecars: None,
         };
         let role = |pointer: &str, term: &str| Role {
             look: Look::Tcp(1),
             role: Some(pointer.to_owned()).filter(|p| !p.is_empty()),
             term: Some(term.to_owned()).filter(|p| !p.is_empty()),
             leads: vec!["leader".into(), "true".into()],
+            shard: None,
         };
         let json = r#"{"raft": {"role": "leader", "term": 7}, "leads": true}"#;
         for (how, said, wanted) in [
@@ -225,6 +281,7 @@ mod tests {
             (role("/absent", ""), json, None),
             (role("", ""), "follower 12\n", Some(("follower", false, Some(12)))),
             (role("", ""), "\"leader\"", Some(("leader", true, None))),
+            (role("", ""), "LEADER 3", Some(("LEADER", true, Some(3)))),
             (role("", ""), "", None),
         ] {
             let report = attendant.report(&how, Seen::Says(said.into()));

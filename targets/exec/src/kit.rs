@@ -12,6 +12,7 @@ use duress_plug::{Facts, Group, Opt, Opts, Problem, Target};
 use crate::attendant::{self, Attendant};
 use crate::options::OPTIONS;
 use crate::plan;
+use crate::sidecars::ExitFile;
 use crate::starts::STARTS;
 use crate::{clients, start};
 
@@ -77,6 +78,11 @@ pub(crate) fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Resu
     })
 }
 
+/// Whether the scenario wants its client tested before the workload.
+pub(crate) fn tests_client(options: &Opts) -> bool {
+    options.group("client").is_some_and(|client| client.flag("self_test"))
+}
+
 impl Kit for Exec {
     fn target(&self) -> &'static dyn Target {
         &Exec
@@ -104,13 +110,19 @@ impl AsPrograms for Exec {
         // What programs leave lying about belongs to the run.
         let temporary = folder.join("tmp");
         fs::create_dir_all(&temporary).map_err(|e| format!("can't make {}: {e}", temporary.display()))?;
-        let mut words = start::command(&node, folder).into_iter();
-        let attendant = Attendant::of(place, node.ready, node.setup, node.role);
-        let environment = node.environment.into_iter().map(|(name, text)| (name.into(), text.into()));
+        let exits = ExitFile::new(folder);
+        let mut words = start::command(&node, folder, &exits).into_iter();
+        let mut environment = vec![("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned())];
+        environment.extend(node.environment);
+        let attendant = Attendant {
+            environment: environment.clone(),
+            sidecars: (!node.beside.is_empty()).then_some(exits),
+            ..Attendant::of(place, node.ready, node.setup, node.role)
+        };
         Ok(Program {
             program: words.next().unwrap_or_default().into(),
             args: words.map(Into::into).collect(),
-            env: [("TMPDIR".into(), temporary.into())].into_iter().chain(environment).collect(),
+            env: environment.into_iter().map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: place.data.to_path_buf(),
             attendant: serde_json::to_value(attendant).map_err(|e| e.to_string())?,
             stop: node.stop.0,
@@ -133,6 +145,10 @@ impl AsPrograms for Exec {
         let mut clients = plan::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
         clients.workload = workload.into();
         serde_json::to_value(clients).map_err(|e| e.to_string())
+    }
+
+    fn tests_client(&self, options: &Opts) -> bool {
+        tests_client(options)
     }
 
     fn may_end(&self, options: &Opts) -> bool {

@@ -22,6 +22,7 @@ mod look;
 mod maelstrom;
 mod options;
 mod plan;
+mod sidecars;
 mod start;
 mod starts;
 

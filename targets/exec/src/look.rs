@@ -22,6 +22,9 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// No more than this is read of a log at a time, in bytes.
 const BYTES: u64 = 1 << 20;
 
+/// Variables that are added to the environment of a command.
+pub(crate) type Environment = Vec<(String, String)>;
+
 /// What a look shows.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Seen {
@@ -44,19 +47,29 @@ enum Way {
     Tcp(SocketAddr),
     Http(Server, String),
     Log(Follower, Regex),
-    Command(Vec<String>),
+    Command(Vec<String>, Environment),
 }
 
 impl Looker {
     /// `log` is the node's, from where this life begins.
-    pub(crate) fn new(look: &Look, address: Ipv4Addr, log: Follower) -> Result<Looker, String> {
+    pub(crate) fn new(
+        look: &Look,
+        address: Ipv4Addr,
+        log: Follower,
+        environment: &Environment,
+    ) -> Result<Looker, String> {
         let way = match look {
             Look::Tcp(port) => Way::Tcp((address, *port).into()),
             Look::Http { port, path } => Way::Http(Server::new((address, *port).into()), path.clone()),
             Look::Log(pattern) => Way::Log(log, Regex::new(pattern).map_err(|e| e.to_string())?),
-            Look::Command(command) => Way::Command(command.clone()),
+            Look::Command(command) => Way::Command(command.clone(), environment.clone()),
         };
         Ok(Looker { way })
+    }
+
+    /// Whether the node's log is watched and has been read to its end, so that its last role line is current.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        matches!(&self.way, Way::Log(log, _) if std::fs::metadata(&log.path).is_ok_and(|file| file.len() <= log.at))
     }
 
     pub(crate) async fn look(&mut self) -> Seen {
@@ -85,7 +98,7 @@ impl Looker {
                 }
                 seen
             }
-            Way::Command(command) => match run(command, PATIENCE).await {
+            Way::Command(command, environment) => match run(command, environment, PATIENCE).await {
                 Ok(said) => Seen::Says(said),
                 Err(_) => Seen::Nothing,
             },
@@ -97,10 +110,10 @@ impl Looker {
 ///
 /// # Errors
 /// Why it did not succeed: it can't be started, it failed, or took too long; then it is killed.
-pub(crate) async fn run(command: &[String], within: Duration) -> Result<String, String> {
+pub(crate) async fn run(command: &[String], environment: &Environment, within: Duration) -> Result<String, String> {
     let [program, args @ ..] = command else { return Err("there is no program".into()) };
     let mut command = Command::new(program);
-    command.args(args).stdin(Stdio::null()).kill_on_drop(true);
+    command.args(args).envs(environment.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
     match timeout(within, command.output()).await {
         Err(_) => Err(format!("took more than {} ms", within.as_millis())),
         Ok(Err(e)) => Err(format!("can't be started: {e}")),

@@ -53,7 +53,11 @@ const ROLE: &[Opt] = &[
         "log",
         "What a line of its log looks like that tells it: a regular expression with a group `role` and, if there is one, `term`.",
     ),
-    Opt::words("leads", "The roles in which a node leads; `leader`, `primary` and `master` unless they are given."),
+    Opt::words("leads", "The roles in which a node leads, in any case. Default: `leader`, `primary` and `master`."),
+    Opt::pairs(
+        "shards",
+        "For a system with one leader per shard, the nodes of each shard by its name: `{a: n1 n2, b: n3 n4}`.",
+    ),
 ];
 
 const COMMAND: Opt =

@@ -44,6 +44,8 @@ pub(crate) struct Role {
     pub(crate) role: Option<String>,
     pub(crate) term: Option<String>,
     pub(crate) leads: Vec<String>,
+    /// The shard that this node belongs to, if the scenario declares shards.
+    pub(crate) shard: Option<String>,
 }
 
 /// What is known of one node before it is started.
@@ -138,7 +140,26 @@ pub(crate) fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
     if leads.is_empty() {
         leads = ["leader", "primary", "master"].map(String::from).into();
     }
-    Ok(Role { look, role: text("pointer"), term: text("term"), leads })
+    Ok(Role { look, role: text("pointer"), term: text("term"), leads, shard: shard(around, options)? })
+}
+
+/// The shard of this node according to `role.shards`.
+fn shard(around: &Around<'_>, options: &Opts) -> Filled<Option<String>> {
+    let mut shards: Vec<(&str, &SmolStr)> = Vec::new();
+    for (shard, members) in options.pairs("shards") {
+        let path = format!("role.shards.{shard}");
+        for member in members.split([' ', ',']).filter(|member| !member.is_empty()) {
+            if !around.nodes.iter().any(|(name, _)| name == member) {
+                return at(path, Err(format!("there is no node {member:?}")));
+            }
+            if let Some((_, other)) = shards.iter().find(|(name, _)| *name == member) {
+                return at(path, Err(format!("{member} is already in the shard {other}")));
+            }
+            shards.push((member, shard));
+        }
+    }
+    let (own, _) = &around.nodes[around.node];
+    Ok(shards.iter().find(|(name, _)| name == own).map(|(_, shard)| shard.to_string()))
 }
 
 /// The commands of a list that are this node's; where it isn't said, they are the `usual` node's, or `each`'s.

@@ -19,7 +19,7 @@ use duress_model::Nodes;
 use duress_plug::{Facts, Opts, Target};
 use duress_sim::{Clients, Fleet, Typed};
 
-pub use programs::{AsPrograms, Hosts, Image, Place, Program, Said};
+pub use programs::{AsPrograms, Hosts, Image, Notice, Place, Program, Said};
 
 /// A target with all that runs it.
 pub trait Kit: Send + Sync {

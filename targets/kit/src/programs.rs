@@ -83,6 +83,26 @@ pub enum Said {
     Sent(u64),
 }
 
+/// What an attendant reports about the commands around its node. Sent on the same channel as [`Said`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Notice {
+    /// A setup command has started, and is retried for this long.
+    SetupStarted(Duration),
+    /// A setup command never succeeded, for this reason.
+    SetupFailed(String),
+    /// A poll found the role unchanged. Carries the number of such polls since the node started.
+    RoleConfirmed(u64),
+    /// A sidecar has exited.
+    SidecarExited {
+        /// The sidecar's name in the scenario.
+        name: String,
+        /// Its exit status as a shell reports it.
+        status: i32,
+    },
+}
+
 /// A target whose nodes are programs.
 pub trait AsPrograms: Send + Sync {
     /// How to start a node with these options; what the program needs beside its data is made.
@@ -125,6 +145,11 @@ pub trait AsPrograms: Send + Sync {
     /// # Errors
     /// If it can't be written, in words.
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String>;
+
+    /// Whether the client is tested with a write, a read and compare-and-sets before a register workload.
+    fn tests_client(&self, _options: &Opts) -> bool {
+        false
+    }
 
     /// Whether a node may end by itself.
     fn may_end(&self, options: &Opts) -> bool;

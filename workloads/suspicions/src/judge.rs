@@ -111,6 +111,7 @@ impl Judge for Detection {
                 Report::invalid(self.name(), all)
             }
         };
+        report.cover("replies checked", answers, answers);
         report.figure("detections", noticed.len() as f64);
         report.figure("detection-ms", average);
         report.figure("mistakes", mistakes.len() as f64);

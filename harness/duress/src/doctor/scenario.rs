@@ -8,7 +8,8 @@ use std::io::BufReader;
 use std::path::Path;
 
 use duress_backend::Backend;
-use duress_checkers::{Run, Verdict};
+use duress_checkers::node_ends::NodeEnds;
+use duress_checkers::{Judge, Run, Settings, Verdict};
 use duress_history::{Event, EventKind, Outcome, jsonl};
 use duress_run::Ended;
 use duress_scenario::{Override, Scenario};
@@ -82,7 +83,9 @@ fn attempt(asked: &Asked<'_>, changes: &[String]) -> Result<Tried, Failure> {
     let events = events.map(|stored| stored.events).unwrap_or_default();
     let wrong = run.as_ref().ok().and_then(|judged| {
         let mut reports = judged.results.reports.iter();
-        reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.summary.clone())
+        reports
+            .find(|report| report.verdict == Verdict::Invalid && report.checker != NodeEnds.name())
+            .map(|report| report.summary.clone())
     });
     Ok(Tried { scenario, directory, events, ended, failed: run.err().map(|failure| failure.to_string()), wrong })
 }
@@ -95,6 +98,7 @@ pub(super) fn all(file: Option<&Path>, args: &DoctorArgs) -> Result<Vec<Check>, 
     if calm.failed.is_some() {
         return Ok(checks);
     }
+    checks.push(stays_up(&calm));
     checks.extend(operations(&calm));
     checks.push(makes_sense(&calm));
     checks.extend(roles(&calm));
@@ -160,6 +164,18 @@ fn starts(tried: &Tried) -> Check {
         }
     };
     Check::needed("nodes start and answer", "everything", result)
+}
+
+/// Whether every node and sidecar kept running while there were no faults.
+fn stays_up(tried: &Tried) -> Check {
+    let report = Run::new(&tried.events, false).map(|run| NodeEnds.judge(&run, &Settings::default()));
+    let result = match report {
+        Ok(report) if report.verdict != Verdict::Valid => {
+            Err(Lack::new(report.summary, format!("The logs are in {}", tried.directory.path().display())))
+        }
+        _ => Ok("no node or sidecar exited".to_owned()),
+    };
+    Check::needed("programs keep running", "every verdict", result)
 }
 
 /// A line for each operation: how often it succeeded, and why it did not.

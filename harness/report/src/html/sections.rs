@@ -122,6 +122,9 @@ pub(super) fn checks(page: &mut String, results: &Results, run: Option<&Run<'_>>
             Escaped(&report.checker),
             Escaped(&report.summary)
         );
+        if let Some(coverage) = crate::terminal::coverage(report) {
+            let _ = writeln!(page, "<p>Coverage: {}.</p>", Escaped(&coverage));
+        }
         why(page, report, run);
         report.tables.iter().for_each(|table| self::table(page, table));
         figures(page, report);

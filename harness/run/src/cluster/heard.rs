@@ -2,13 +2,14 @@
 
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use duress_conductor::NodeSight;
+use duress_history::observed::{ROLE_POLLS, SidecarExit};
 use duress_history::{EventKind, Host, NodeReport, Sample};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Cluster, Node, data, lock};
+use super::{Cluster, Node, Setup, data, lock};
 use crate::error::End;
 use crate::frames::Receiver;
 use crate::{NodeMessage, RunError};
@@ -83,6 +84,34 @@ impl Cluster {
         }
     }
 
+    fn setup_progressed(&self, node: usize, life: u64, setup: Setup) {
+        let mut state = lock(&self.nodes[node]);
+        if state.is_running(life) {
+            state.setup = setup;
+        }
+    }
+
+    /// Records that a poll found the node still in the role that was last recorded.
+    fn role_confirmed(&self, node: usize, life: u64, count: u64) {
+        if lock(&self.nodes[node]).is_running(life) {
+            let (host, value) = (self.node_names[node].clone(), count as f64);
+            self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
+        }
+    }
+
+    /// Records the exit of a sidecar, unless its node is being stopped. The exit is expected under the same
+    /// conditions as the exit of the node itself, and when the sidecar finished successfully.
+    fn sidecar_exited(&self, node: usize, life: u64, name: &str, status: i32) {
+        let state = lock(&self.nodes[node]);
+        if !state.is_running(life) {
+            return;
+        }
+        let provoked = state.mortal > 0 || self.broken_disk(node, state.failed_before).is_some();
+        let expected = status == 0 || provoked || self.target.may_end();
+        let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
+        self.recorder.record(EventKind::Fact(exit.to_fact()));
+    }
+
     /// Writes what each node last said of itself beside its log.
     pub(crate) fn write_statuses(&self) -> io::Result<()> {
         for (name, report) in self.node_names.iter().zip(self.reports()) {
@@ -145,6 +174,12 @@ async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receive
                     }
                 }
             }
+            Ok(Some(NodeMessage::SetupStarted(within))) => {
+                cluster.setup_progressed(node, life, Setup::Running(Instant::now() + within));
+            }
+            Ok(Some(NodeMessage::SetupFailed(why))) => cluster.setup_progressed(node, life, Setup::Failed(why)),
+            Ok(Some(NodeMessage::RoleConfirmed(count))) => cluster.role_confirmed(node, life, count),
+            Ok(Some(NodeMessage::SidecarExited { name, status })) => cluster.sidecar_exited(node, life, &name, status),
             Ok(Some(NodeMessage::Tampered(tampered))) => lock(&cluster.nodes[node]).tampered = tampered,
             Ok(Some(NodeMessage::Fence(victim))) => {
                 let cluster = cluster.clone();
@@ -160,11 +195,11 @@ async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receive
 }
 
 /// Passes on what a client host says.
-pub(super) async fn forward(name: Host, mut from: Receiver, to: mpsc::UnboundedSender<Vec<u8>>) {
+pub(super) async fn forward(name: Host, mut from: Receiver, to: mpsc::Sender<Vec<u8>>) {
     loop {
         match from.next().await {
             Ok(Some(frame)) => {
-                if to.send(frame).is_err() {
+                if to.send(frame).await.is_err() {
                     return;
                 }
             }

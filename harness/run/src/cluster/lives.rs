@@ -8,12 +8,14 @@ use std::time::{Duration, Instant};
 use duress_backend::{Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
-use super::{Cluster, control, data, lock, spawn};
+use super::{Cluster, Setup, control, data, lock, spawn};
 use crate::error::End;
 use crate::{ProcessPlan, RunError, frames, skews};
 
 /// How often it is looked whether a node that is waited for has stopped.
 const GLANCE: Duration = Duration::from_millis(20);
+/// How long after its time limit the outcome of a setup command may arrive.
+const SETUP_GRACE: Duration = Duration::from_secs(2);
 /// How long a process is waited for before it is looked whether anybody still wants to know.
 const LOOK: Duration = Duration::from_millis(500);
 
@@ -130,21 +132,42 @@ impl Cluster {
         Ok((old, new))
     }
 
-    /// Waits until a node's present life is ready, or until it died.
+    /// Waits until the current incarnation of a node is ready. Fails if the node exits, a setup command fails, or
+    /// `within` passes. A setup command that is running then still gets its own time limit.
     pub(crate) async fn wait_ready(&self, node: usize, within: Duration) -> Result<(), RunError> {
         let life = lock(&self.nodes[node]).life;
         let mut ready = self.ready[node].subscribe();
-        let dies = async {
+        let deadline = Instant::now() + within;
+        let (name, log) = (self.node_names[node].clone(), self.log(node));
+        let fails = async {
             while self.is_up(node) {
+                let setup = lock(&self.nodes[node]).setup.clone();
+                match setup {
+                    Setup::Failed(why) => return RunError::Setup { node: name, why },
+                    Setup::Running(until) if Instant::now() < until + SETUP_GRACE => {}
+                    _ if Instant::now() >= deadline => {
+                        // This node may have been waiting for the setup of another one.
+                        let not_ready = || RunError::NotReady { node: name, within, end: End::of(&log), log };
+                        return self.failed_setup().unwrap_or_else(not_ready);
+                    }
+                    _ => {}
+                }
                 tokio::time::sleep(GLANCE).await;
             }
+            RunError::Ended { node: name, end: End::of(&log), log }
         };
-        let (name, log) = (self.node_names[node].clone(), self.log(node));
         tokio::select! {
             Ok(_) = ready.wait_for(|ready| *ready >= life) => Ok(()),
-            () = dies => Err(RunError::Ended { node: name, end: End::of(&log), log }),
-            () = tokio::time::sleep(within) => Err(RunError::NotReady { node: name, within, end: End::of(&log), log }),
+            error = fails => Err(error),
         }
+    }
+
+    /// The first node whose setup has failed, as an error.
+    fn failed_setup(&self) -> Option<RunError> {
+        self.nodes.iter().zip(&self.node_names).find_map(|(node, name)| match &lock(node).setup {
+            Setup::Failed(why) => Some(RunError::Setup { node: name.clone(), why: why.clone() }),
+            _ => None,
+        })
     }
 
     pub(super) fn log(&self, node: usize) -> PathBuf {

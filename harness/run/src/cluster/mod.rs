@@ -72,6 +72,8 @@ struct Node {
     life: u64,
     /// The last thing it said of itself.
     report: Option<NodeReport>,
+    /// How far the setup commands of this incarnation have come.
+    setup: Setup,
     /// How many calls its disk had failed when it was started.
     failed_before: u64,
     /// How many faults are in force of which it may die.
@@ -90,11 +92,29 @@ struct Node {
     tampered: Tampered,
 }
 
+/// The state of a node's setup commands.
+#[derive(Clone, Default)]
+enum Setup {
+    /// No command has started.
+    #[default]
+    Pending,
+    /// A command is being retried until this deadline.
+    Running(std::time::Instant),
+    /// A command never succeeded, for this reason.
+    Failed(String),
+}
+
 impl Node {
+    /// Whether incarnation `life` is the current one and has not been stopped.
+    fn is_running(&self, life: u64) -> bool {
+        self.life == life && self.process.is_some()
+    }
+
     /// Its process is no more: nobody speaks for it, and what it said of itself is void.
     fn gone(&mut self) -> Option<Arc<dyn Process>> {
         self.control = None;
         self.report = None;
+        self.setup = Setup::Pending;
         // Ends when nobody holds it any more.
         self.attendant = None;
         self.process.take()
@@ -117,7 +137,7 @@ impl Cluster {
         target: Arc<dyn Target>,
         recorder: Recorder,
         plan: &Plan,
-        client_frames: mpsc::UnboundedSender<Vec<u8>>,
+        client_frames: mpsc::Sender<Vec<u8>>,
         woken: mpsc::UnboundedSender<Wake>,
     ) -> Result<Arc<Cluster>, RunError> {
         let mut addresses = Vec::new();

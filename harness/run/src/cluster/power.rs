@@ -101,7 +101,7 @@ impl Cluster {
 
     /// What is wrong with a node's disk, if it has failed more calls than so many, or is damaged: a
     /// good reason for the node to stop.
-    fn broken_disk(&self, node: usize, before: u64) -> Option<String> {
+    pub(super) fn broken_disk(&self, node: usize, before: u64) -> Option<String> {
         let disk = self.disk(node)?;
         let failed = disk.counters().failed().saturating_sub(before);
         match (failed, disk.is_damaged()) {

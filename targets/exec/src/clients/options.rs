@@ -58,6 +58,11 @@ pub(crate) const CLIENT: &[Opt] = &[
         "How such a connection begins: for PostgreSQL and MySQL who logs in where, as in `user=me dbname=test`; for RabbitMQ and NATS as `guest guest`; for Redis a command.",
     ),
     Opt::integer("port", 1..=65_535, 1, "The port that is asked, unless it is the target's.").unset(),
+    Opt::flag(
+        "self_test",
+        true,
+        "Whether a write, a read and two compare-and-sets are tried before a register workload, to catch a client that misreads replies.",
+    ),
     Opt::flag("cas", false, "Whether your program knows `cas`, compare-and-set, which is asked for only then."),
     Opt::millis(
         "timeout",

@@ -1,0 +1,157 @@
+//! Tests the client of a user's system before the workload starts.
+//!
+//! A client that misreads replies makes a healthy system look broken. One sequential pass over the declared
+//! operations, without faults or concurrency, separates that configuration error from a finding. The operations use
+//! keys of their own and are not part of the history.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use duress_history::{Completion, Function, Op, Outcome, Value};
+use tokio::time::{Instant, sleep};
+
+use crate::RunError;
+use crate::clients::{Clients, Seat};
+
+/// The whole sequence is attempted this often on every node, each time with a fresh key. A target that has just
+/// started may still change its leader.
+const ATTEMPTS_PER_NODE: usize = 2;
+/// How long a read may lag behind a write. Stale reads are for the checkers to find.
+const MAX_STALENESS: Duration = Duration::from_secs(2);
+/// The pause before a stale read, or the whole sequence, is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The values that are written. They cannot be mistaken for a row count or a flag.
+const FIRST: i64 = 71;
+const SECOND: i64 = 72;
+const THIRD: i64 = 73;
+
+/// Which operations the self-test covers: always a write and a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SelfTest {
+    /// Also test a compare-and-set that must succeed and one that must fail.
+    pub cas: bool,
+    /// Whether the target is known to accept writes to any key. If not, a refused write skips the test.
+    pub any_key: bool,
+}
+
+/// Why one pass over the sequence did not succeed.
+enum Setback {
+    /// An operation was indeterminate, or could not be tried, so nothing is known about the client.
+    Inconclusive,
+    /// The client reported something that cannot be true.
+    Wrong(String),
+}
+
+impl SelfTest {
+    /// Runs the test on the first `nodes` nodes in turn, until one pass succeeds or `within` has passed.
+    ///
+    /// # Errors
+    /// [`RunError::SelfTest`], with the operations and replies, if no pass succeeded and one was definitely wrong.
+    pub(crate) async fn run(self, clients: &Clients, nodes: usize, within: Duration) -> Result<(), RunError> {
+        let deadline = Instant::now() + within;
+        // The wrong pass that came furthest says most: a replica refuses the very first write.
+        let mut furthest: Option<(usize, String)> = None;
+        for attempt in 0..ATTEMPTS_PER_NODE * nodes {
+            let key = format!("selftest{attempt}");
+            let mut pass = Pass { clients, seat: clients.unnumbered_seat(attempt), key, transcript: Vec::new() };
+            match self.sequence(&mut pass).await {
+                Ok(()) => return Ok(()),
+                Err(Setback::Wrong(why)) if furthest.as_ref().is_none_or(|(n, _)| pass.transcript.len() > *n) => {
+                    furthest = Some((pass.transcript.len(), pass.describe(&why)));
+                }
+                Err(_) => {}
+            }
+            if Instant::now() > deadline {
+                break;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        match furthest {
+            Some((_, description)) => Err(RunError::SelfTest(description)),
+            None => {
+                tracing::warn!("the client self-test was inconclusive: no sequence of operations completed");
+                Ok(())
+            }
+        }
+    }
+
+    async fn sequence(self, pass: &mut Pass<'_>) -> Result<(), Setback> {
+        match pass.perform(Function::Write, FIRST.into()).await.outcome {
+            Outcome::Ok => {}
+            Outcome::Fail if self.any_key => return Err(Setback::Wrong("a write failed".into())),
+            _ => return Err(Setback::Inconclusive),
+        }
+        pass.expect(FIRST, "an acknowledged write").await?;
+        if !self.cas {
+            return Ok(());
+        }
+        match pass.perform(Function::Cas, vec![Value::Int(FIRST), Value::Int(SECOND)].into()).await.outcome {
+            Outcome::Ok => pass.expect(SECOND, "an acknowledged cas").await?,
+            Outcome::Fail => {
+                // Shows in the transcript whether the cas took effect nevertheless.
+                pass.perform(Function::Read, Value::Nil).await;
+                return Err(Setback::Wrong("a cas that expected the current value was reported as failed".into()));
+            }
+            Outcome::Info => return Err(Setback::Inconclusive),
+        }
+        // An indeterminate outcome is acceptable here: it is imprecise, but never leads to a wrong verdict.
+        if pass.perform(Function::Cas, vec![Value::Int(FIRST), Value::Int(THIRD)].into()).await.outcome == Outcome::Ok {
+            pass.perform(Function::Read, Value::Nil).await;
+            return Err(Setback::Wrong("a cas that expected another value was reported as successful".into()));
+        }
+        pass.expect(SECOND, "a cas that expected another value").await
+    }
+}
+
+/// One pass over the sequence, on one key and one node.
+struct Pass<'c> {
+    clients: &'c Clients,
+    seat: Seat,
+    key: String,
+    transcript: Vec<Completion>,
+}
+
+impl Pass<'_> {
+    async fn perform(&mut self, function: Function, value: Value) -> Completion {
+        let completion = self.clients.call(&mut self.seat, Op::on(function, self.key.as_str(), value)).await;
+        self.transcript.push(completion.clone());
+        completion
+    }
+
+    /// Reads the key until it holds `value`. Only the last read stays in the transcript.
+    async fn expect(&mut self, value: i64, after: &str) -> Result<(), Setback> {
+        let deadline = Instant::now() + MAX_STALENESS;
+        loop {
+            let read = self.perform(Function::Read, Value::Nil).await;
+            if read.outcome == Outcome::Ok && read.result == Value::Int(value) {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(match read.outcome {
+                    Outcome::Ok => {
+                        Setback::Wrong(format!("a read after {after} returned {}, not {value}", read.result))
+                    }
+                    Outcome::Fail => Setback::Wrong(format!("a read after {after} failed")),
+                    Outcome::Info => Setback::Inconclusive,
+                });
+            }
+            self.transcript.pop();
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// The reason, followed by one line for each request and its reply.
+    fn describe(&self, why: &str) -> String {
+        let mut text = why.to_owned();
+        for Completion { op, outcome, result, error, .. } in &self.transcript {
+            let reply = match (outcome, error) {
+                (Outcome::Ok, _) if op.f.reads() => format!("ok {result}"),
+                (Outcome::Ok, _) => "ok".to_owned(),
+                (Outcome::Fail, error) => format!("fail {}", error.as_deref().unwrap_or_default().escape_debug()),
+                (Outcome::Info, error) => format!("info {}", error.as_deref().unwrap_or_default().escape_debug()),
+            };
+            let _ = write!(text, "\n  {:<32} -> {}", op.to_string(), reply.trim_end());
+        }
+        text
+    }
+}
