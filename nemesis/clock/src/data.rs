@@ -31,6 +31,16 @@ pub(crate) struct Setting {
     pub(crate) active: bool,
 }
 
+/// The skewed clock behind a kernel clock id. The stub has the same table.
+pub(crate) fn clock_of(id: i32) -> Option<Clock> {
+    match id {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(Clock::Realtime),
+        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE => Some(Clock::Monotonic),
+        libc::CLOCK_BOOTTIME => Some(Clock::Boottime),
+        _ => None,
+    }
+}
+
 /// What a rate of 1 (twice as fast) is in [`Setting::rate`].
 pub(crate) const ONE: i64 = 1 << 32;
 
@@ -73,8 +83,8 @@ const CURRENT: usize = 24;
 /// Where what the entries held before is kept: (address, eight bytes) of each.
 const SAVED: usize = 64;
 const MAGIC: u64 = u64::from_le_bytes(*b"duressSD");
-/// Changes whenever the layout does.
-const VERSION: u64 = 1;
+/// Changes whenever the layout of the page or the stub's entry points do.
+const VERSION: u64 = 2;
 
 /// The bytes of a page of data.
 #[derive(Clone)]
@@ -173,6 +183,8 @@ impl Page {
 
     /// Where the offset of the block in force is.
     pub(crate) const CURRENT: usize = CURRENT;
+    /// The offset of the read counters, one word per clock.
+    pub(crate) const READS: usize = READS;
 
     fn get(&self, at: usize) -> u64 {
         u64::from_le_bytes(self.0[at..at + 8].try_into().expect("eight bytes"))

@@ -16,7 +16,7 @@ pub enum ClockError {
     )]
     NotAllowed(i32),
     /// Somebody else traces it: a debugger, strace.
-    #[error("process {0} is being traced by another program, such as a debugger or strace")]
+    #[error("process {0} is being traced by another program, such as a debugger, strace or a Duress run")]
     Traced(i32),
     /// Its vDSO is not what we know how to patch.
     #[error("the vDSO of process {pid} can't be patched: {reason}")]
@@ -35,6 +35,9 @@ pub enum ClockError {
     /// A number that makes no sense.
     #[error("{0}")]
     Range(String),
+    /// The supervisor of a host's clocks failed, or reported an error.
+    #[error("{0}")]
+    Supervisor(String),
     /// The kernel refused a step.
     #[error("can't {step} of process {pid}: {source}")]
     Kernel {

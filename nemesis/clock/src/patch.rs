@@ -11,7 +11,7 @@ use crate::tracee::{Stopped, system_call_instruction};
 use crate::{ClockError, stub, vdso};
 
 /// What a process is told whose clock functions are replaced or not, by the page that they read.
-fn state(replaced: bool, page: Option<&Page>) -> State {
+pub(crate) fn state(replaced: bool, page: Option<&Page>) -> State {
     let settings = page.filter(|_| replaced).map(Page::settings).unwrap_or_default();
     let reading = |clock: Clock| {
         let setting = settings[clock as usize];
@@ -62,7 +62,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<State, ClockError> 
         .ok_or_else(|| ClockError::Vdso { pid, reason: "it was patched by another version of this program".into() })?;
     let mut settings = if place.replaced { page.settings() } else { Default::default() };
     for (clock, change) in changes {
-        settings[*clock as usize] = changed(settings[*clock as usize], *clock, *change);
+        settings[*clock as usize] = changed(settings[*clock as usize], *clock, *change, data::now(*clock));
     }
     // Threads that were stopped in the middle of the stub go on with the settings they have begun with.
     let reading = stopped.pointers(|ip| ip.wrapping_sub(pages.code) < stub::PAGE);
@@ -133,7 +133,7 @@ pub fn family(pid: i32) -> Vec<i32> {
     family
 }
 
-fn validate(clock: Clock, change: &Change) -> Result<(), ClockError> {
+pub(crate) fn validate(clock: Clock, change: &Change) -> Result<(), ClockError> {
     let ascends = clock.ascends();
     match *change {
         Change::Jump(by) if ascends && by < 0 => Err(ClockError::Backwards(clock, "a jump back")),
@@ -153,8 +153,7 @@ fn validate(clock: Clock, change: &Change) -> Result<(), ClockError> {
     }
 }
 
-fn changed(setting: Setting, clock: Clock, change: Change) -> Setting {
-    let now = data::now(clock);
+pub(crate) fn changed(setting: Setting, clock: Clock, change: Change, now: i64) -> Setting {
     let told = setting.steady(now);
     let on = if setting.active { setting } else { Setting::default() };
     let since_now = Setting { base: now, value: told, active: true, ..on };
@@ -186,16 +185,16 @@ impl Pages {
 }
 
 /// A process's vDSO and what we have done to it.
-struct Place {
+pub(crate) struct Place {
     maps: Vec<Mapping>,
     vdso: Range,
     image: Vec<u8>,
     /// The addresses of the functions.
-    entries: [Option<u64>; 3],
+    pub(crate) entries: [Option<u64>; 3],
     /// Ours, if they are there already.
     pages: Option<Pages>,
     /// Whether the functions are replaced.
-    replaced: bool,
+    pub(crate) replaced: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -211,7 +210,15 @@ impl Range {
 }
 
 impl Place {
-    fn find(pid: i32, read: impl Fn(u64, usize) -> Result<Vec<u8>, ClockError>) -> Result<Place, ClockError> {
+    /// Free addresses for `length` bytes within a jump's reach of the vDSO, nearest first.
+    pub(crate) fn gaps(&self, length: u64) -> Vec<u64> {
+        maps::gaps(&self.maps, self.vdso.start, length, stub::REACH)
+    }
+
+    pub(crate) fn find(
+        pid: i32,
+        read: impl Fn(u64, usize) -> Result<Vec<u8>, ClockError>,
+    ) -> Result<Place, ClockError> {
         let maps = maps::of(pid)?;
         let wrong = |reason: String| ClockError::Vdso { pid, reason };
         let vdso = maps.iter().find(|m| m.name == "[vdso]").ok_or_else(|| wrong("there is none".into()))?;
@@ -243,7 +250,7 @@ fn map(stopped: &mut Stopped, pid: i32, place: &Place) -> Result<Pages, ClockErr
     let call = place.vdso.start + call as u64;
     let granule = page_size().max(stub::PAGE);
     let mut refused = 0;
-    for code in maps::gaps(&place.maps, place.vdso.start, 2 * granule, stub::REACH).into_iter().take(64) {
+    for code in place.gaps(2 * granule).into_iter().take(64) {
         // One mapping, writable and not executable for now: few things forbid that.
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
         let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
@@ -286,6 +293,6 @@ fn map(stopped: &mut Stopped, pid: i32, place: &Place) -> Result<Pages, ClockErr
     }
 }
 
-fn page_size() -> u64 {
+pub(crate) fn page_size() -> u64 {
     nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten().map_or(4096, |size| size as u64)
 }

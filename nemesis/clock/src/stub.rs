@@ -19,6 +19,8 @@ unsafe extern "C" {
 
 /// What the stub begins with.
 pub(crate) const MAGIC: &[u8; 8] = b"duressSK";
+/// The fourth argument of the stub's own system calls. The assembly files have the same constant.
+pub(crate) const COOKIE: u32 = 0x6475_7273;
 /// The size of each of the stub's two pages, whatever the machine's pages are: on larger ones the
 /// rest is unused.
 pub(crate) const PAGE: u64 = 4096;

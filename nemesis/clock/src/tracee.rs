@@ -218,7 +218,7 @@ impl Drop for Stopped {
     }
 }
 
-fn is_dead(pid: i32, thread: i32) -> bool {
+pub(crate) fn is_dead(pid: i32, thread: i32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat")).unwrap_or_default();
     let state = stat.rsplit(')').next().and_then(|rest| rest.trim_start().chars().next());
     matches!(state, None | Some('Z' | 'X'))

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 pub use duress_backend::clocks::Watch;
 
-use crate::{ClockError, read};
+use crate::{ClockError, State, read};
 
 /// How often is looked.
 const LOOK: Duration = Duration::from_millis(1);
@@ -16,11 +16,20 @@ const LOOK: Duration = Duration::from_millis(1);
 /// # Errors
 /// See [`ClockError`].
 pub fn watch(pid: i32, within: Duration, enough: impl Fn(&Watch) -> bool) -> Result<Watch, ClockError> {
+    sample(|| read(pid), within, enough)
+}
+
+/// Calls `read` repeatedly until `enough` accepts the samples or `within` has passed.
+pub(crate) fn sample(
+    read: impl Fn() -> Result<State, ClockError>,
+    within: Duration,
+    enough: impl Fn(&Watch) -> bool,
+) -> Result<Watch, ClockError> {
     let until = Instant::now() + within;
-    let mut seen = Watch::new(read(pid)?);
+    let mut seen = Watch::new(read()?);
     while !enough(&seen) && Instant::now() < until {
         thread::sleep(LOOK);
-        seen.look(read(pid)?);
+        seen.look(read()?);
     }
     Ok(seen)
 }

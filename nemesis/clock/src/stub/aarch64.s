@@ -14,7 +14,10 @@ duress_stub_start:
 duress_stub_clock_gettime:
     mov w9, w0
     mov x8, #113
+    mov x3, #0x7273
+    movk x3, #0x6475, lsl #16
     svc #0
+    mov x3, #0
     cbnz x0, 2f
     cmp w9, #7
     b.hi 2f
@@ -39,7 +42,10 @@ duress_stub_clock_gettime:
 duress_stub_gettimeofday:
     mov x7, x0
     mov x8, #169
+    mov x3, #0x7273
+    movk x3, #0x6475, lsl #16
     svc #0
+    mov x3, #0
     cbnz x0, 2f
     cbz x7, 2f
     ldp x2, x3, [x7]
@@ -73,7 +79,9 @@ duress_stub_time:
     add x13, x13, #1
     stxr w14, x13, [x12]
     cbnz w14, 1b
-    ldr x13, [x11, #24]
+    add x12, x11, #24
+4:  ldar x13, [x12]
+    cbz x13, 4b
     add x11, x11, x13
     add x11, x11, x9, lsl #6
     ldr x13, [x11, #40]

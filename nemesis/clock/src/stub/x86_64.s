@@ -4,6 +4,8 @@
 //
 // Each asks the kernel for the true time, counts the read, and answers with
 //     value + d + (d * rate >> 32) [+ other in odd periods],   d = true - base.
+// The system call carries `COOKIE` (stub.rs) as an unused fourth argument, which exempts it from
+// the seccomp filter of a supervised host.
     .pushsection .text.duress_stub, "ax", @progbits
     .balign 16
     .globl duress_stub_start
@@ -17,7 +19,9 @@ duress_stub_start:
     .hidden duress_stub_clock_gettime
 duress_stub_clock_gettime:
     mov eax, 228
+    mov r10d, 0x64757273
     syscall
+    xor r10d, r10d
     test eax, eax
     jnz 2f
     cmp edi, 7
@@ -46,7 +50,9 @@ duress_stub_clock_gettime:
     .hidden duress_stub_gettimeofday
 duress_stub_gettimeofday:
     mov eax, 96
+    mov r10d, 0x64757273
     syscall
+    xor r10d, r10d
     test eax, eax
     jnz 2f
     test rdi, rdi
@@ -78,7 +84,9 @@ duress_stub_time:
     xor edi, edi
     mov rsi, rsp
     mov eax, 228
+    mov r10d, 0x64757273
     syscall
+    xor r10d, r10d
     imul rax, qword ptr [rsp], 1000000000
     add rax, qword ptr [rsp + 8]
     xor ecx, ecx
@@ -98,7 +106,11 @@ duress_stub_time:
     .balign 16
 8:  lea r8, [rip + duress_stub_start + 4096]
     lock inc qword ptr [r8 + rcx * 8 + 32]
-    add r8, qword ptr [r8 + 24]
+    // The offset of the active block is zero while a supervisor publishes new settings.
+4:  mov r9, qword ptr [r8 + 24]
+    test r9, r9
+    jz 4b
+    add r8, r9
     shl ecx, 6
     add r8, rcx
     cmp qword ptr [r8 + 40], 0

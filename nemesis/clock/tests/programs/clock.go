@@ -1,5 +1,5 @@
 // Answers each line with the wall clock and (what the runtime lets see of) the monotonic clock, in
-// nanoseconds.
+// nanoseconds. If the line holds a number, two timed waits of so many milliseconds come first.
 package main
 
 import (
@@ -13,6 +13,10 @@ func main() {
 	start := time.Now()
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
+		if duration, err := time.ParseDuration(in.Text() + "ms"); err == nil {
+			time.Sleep(duration)
+			<-time.After(duration)
+		}
 		now := time.Now()
 		fmt.Println(now.UnixNano(), int64(now.Sub(start)))
 	}

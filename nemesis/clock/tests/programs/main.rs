@@ -1,6 +1,8 @@
 //! Real programs that nobody here wrote the runtime of: each must see the jump, the drift and, after
 //! the heal, the true time. What a machine lacks is skipped loudly; in CI nothing may be lacking.
 
+mod host;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -156,6 +158,9 @@ fn python() {
         // A launcher may stand before the interpreter.
         let pid = *family(program.pid()).last().expect("itself");
         sees_everything("python3", pid, 1, || program.wall());
+        let mut command = Command::new("python3");
+        command.arg(source("clock.py"));
+        host::timed_waits_work(command);
     }
 }
 
@@ -173,8 +178,10 @@ fn java() {
         let folder = tempfile::tempdir().expect("a folder");
         let status = Command::new("javac").arg("-d").arg(folder.path()).arg(source("Clock.java")).status();
         assert!(status.expect("javac").success());
-        let mut program = Program::start(Command::new("java").args(["-Xint", "-cp"]).arg(folder.path()).arg("Clock"));
+        let mut command = Command::new("java");
+        let mut program = Program::start(command.args(["-Xint", "-cp"]).arg(folder.path()).arg("Clock"));
         sees_everything("java", program.pid(), 1_000, || program.wall());
+        host::timed_waits_work(command);
     }
 }
 
@@ -189,6 +196,7 @@ fn go() {
         assert!(build.status().expect("go").success());
         let mut program = Program::start(&mut Command::new(&out));
         sees_everything("go", program.pid(), 1, || program.wall());
+        host::timed_waits_work(Command::new(&out));
     }
 }
 
