@@ -7,12 +7,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, ProcessId};
 
-/// Skews the clocks of processes, and shows what they are told. A back end whose hosts have clocks
-/// of their own (machines) skews the host's, whichever of its processes is named.
+/// Skews and measures the clocks of hosts. A call names a process of the host, but should act on all of
+/// the host's processes.
 pub trait Clocks: Send + Sync {
     /// Whose clocks are skewed on a host.
     fn whose(&self, _host: &str) -> Whose {
         Whose::Process
+    }
+
+    /// Called before a host's main process starts, in runs that may skew clocks. Sets the host's clocks
+    /// to the true time and applies `changes`, so that the process has them from its first instruction.
+    ///
+    /// Returns false if the back end can only skew a running process. The caller then uses
+    /// [`skew`](Clocks::skew) after the start.
+    ///
+    /// # Errors
+    /// If the host's clocks can't be skewed.
+    fn prepare(&self, _host: &str, _changes: &[(Clock, Change)]) -> Result<bool, Error> {
+        Ok(false)
+    }
+
+    /// Checks that every process of a host uses the clocks that [`read`](Clocks::read) reports, and
+    /// returns the number of processes. `None` if the back end does not check them one by one.
+    ///
+    /// # Errors
+    /// Names a process that keeps the true time.
+    fn verify(&self, _host: &str) -> Result<Option<usize>, Error> {
+        Ok(None)
     }
 
     /// Changes what a process is told, all at one moment where the changes are the same.

@@ -1,5 +1,6 @@
 //! `duress clock`: a skew that is held for a time ends, whoever is killed meanwhile.
 
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -83,8 +84,34 @@ fn a_skew_ends_with_its_time() {
     let output = finished(&["clock", &sleeper.pid(), "--jump=-1h", "--for", "50ms"]);
     assert!(output.status.success(), "{output:?}");
     let said = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(String::from_utf8_lossy(&output.stderr).matches("timed waits may hang").count(), 1, "{output:?}");
     assert!(said.contains("-3600000.0") && said.ends_with("true time\n"), "{said}");
     assert!(!sleeper.skewed());
+}
+
+#[test]
+fn a_child_that_is_forked_during_a_skew_has_it_once_and_is_reset() {
+    // After the first line of input, a forked subshell prints its process id and waits for more.
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "read _; (read pid _ </proc/self/stat; echo $pid; read _); :"]);
+    let mut parent = Sleeper(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh"));
+    if !may_trace(&parent) {
+        return;
+    }
+    let mut holder = duress(&["clock", &parent.pid(), "--tree", "--jump", "1h", "--for", "60s"]);
+    let holder = Sleeper(holder.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock"));
+    eventually("the parent is skewed", || parent.skewed());
+    writeln!(parent.0.stdin.as_mut().expect("stdin")).expect("the shell reads");
+    let mut child = String::new();
+    BufReader::new(parent.0.stdout.as_mut().expect("stdout")).read_line(&mut child).expect("a process id");
+    let ahead = || {
+        let output = finished(&["clock", child.trim(), "--json"]);
+        let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        state["clocks"]["realtime"]["ahead_ns"].as_i64().expect("an offset")
+    };
+    assert_eq!(ahead(), 3_600_000_000_000);
+    drop(holder);
+    eventually("the child is reset", || ahead() == 0);
 }
 
 #[test]

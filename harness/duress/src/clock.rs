@@ -1,6 +1,5 @@
-//! `duress clock`: skews the clocks of any running process, and tells what they are. Runs also use
-//! it, as a process of its own, because whoever stops a process must be the only one that waits
-//! for it.
+//! `duress clock`: skews or shows the clocks of any running process. Runs also start it, with
+//! `--supervise`, as the supervisor of a host's clock.
 
 mod keeper;
 
@@ -24,8 +23,12 @@ Examples:
   duress clock 4711 --strobe 200ms/10ms     200 ms ahead and back again, every 10 ms
   duress clock 4711 --tree --reset          the true time again, for it and its descendants
 
-No restart, no LD_PRELOAD, any language; own children, or any process for root. Only what a process
-reads is skewed, not its sleeps. A program that never asks the vDSO for the time shows 0 reads.";
+This works without a restart and in any language, on your own children or, as root, on any process.
+Only clock reads through the vDSO are skewed. A wait with an absolute deadline still expires on the
+true clock, so it may hang or spin. Clock faults in a run have neither limit.";
+
+const DEADLINE_WARNING: &str = "warning: the deadlines of a running process can't be translated, so its timed waits \
+    may hang or spin while its clock is skewed. Clock faults in `duress run` and `duress up` translate them.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ClockArgs {
@@ -59,6 +62,9 @@ pub(crate) struct ClockArgs {
     /// This is the process that holds the clocks for another, as long as that one lives
     #[arg(long, hide = true, requires = "lasts")]
     pub(crate) kept: bool,
+    /// Supervise the clock of a host for the run that started this process
+    #[arg(long, hide = true, conflicts_with_all = ["change", "lasts", "tree"])]
+    pub(crate) supervise: bool,
     /// Print the state as JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -139,6 +145,9 @@ impl ClockArgs {
 }
 
 pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
+    if args.supervise {
+        return duress_clock::supervise().map(|()| ExitCode::SUCCESS).map_err(failure);
+    }
     let Some(change) = args.change() else {
         if args.lasts.is_some() {
             return Err(Failure::Usage("--for needs a change: --jump, --rate, --strobe or --freeze".into()));
@@ -148,6 +157,10 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
         }
         return Ok(ExitCode::SUCCESS);
     };
+    if change != Change::Reset && !args.kept {
+        // A closed stream must not prevent the change.
+        let _ = writeln!(std::io::stderr(), "{DEADLINE_WARNING}");
+    }
     match args.lasts.filter(|_| change != Change::Reset) {
         Some(_) if !args.kept => keeper::employ(args),
         lasts => keeper::hold(args, change, lasts),

@@ -8,8 +8,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use duress_backend::clocks::{Change, Clock, State, Whose};
 use duress_backend::{ProcessId, Site};
-use duress_fault::{ClockChange, Clocks};
+use duress_fault::{ClockChange, Clocks, Fault, HostHarm, Timed};
 use duress_history::Host;
+
+use crate::Plan;
 
 /// Clocks that are always skewed alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,13 +69,38 @@ pub(crate) struct Skew {
     pub(crate) sabotaged: bool,
 }
 
-/// What is in force, by host.
-#[derive(Debug, Default)]
-pub(crate) struct Skews(Mutex<BTreeMap<Host, Vec<Skew>>>);
+/// The active clock faults of a run.
+#[derive(Debug)]
+pub(crate) struct Skews {
+    by_host: Mutex<BTreeMap<Host, Vec<Skew>>>,
+    /// Whether the run may skew clocks. Otherwise its hosts are not prepared, and pay nothing for it.
+    possible: bool,
+}
 
 impl Skews {
+    pub(crate) fn new(plan: &Plan) -> Skews {
+        let skews_clocks = |timed: &Timed| {
+            matches!(timed.fault, Fault::Hosts { harm: HostHarm::Clock { .. } | HostHarm::Suspend, .. })
+        };
+        Skews {
+            by_host: Mutex::default(),
+            possible: plan.hand.is_some() || plan.course.schedule.iter().any(skews_clocks),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Host, Vec<Skew>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_host.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the clocks of a host without a main process to the sum of its active faults. Returns false if
+    /// the next process must be skewed after its start instead.
+    pub(crate) fn prepare(&self, site: &dyn Site, host: &str) -> bool {
+        let Some(clocks) = site.clocks().ok().filter(|_| self.possible) else { return false };
+        let all = self.of(host);
+        let changes: Vec<_> = (1..=all.len()).flat_map(|count| changes_for_last(&all[..count])).collect();
+        // A fault on this host fails with the same error, which its evidence records.
+        clocks.prepare(host, &changes).inspect_err(|e| tracing::warn!(host, "can't prepare the clocks: {e}"))
+            == Ok(true)
     }
 
     /// What is in force on a host, the oldest first.
@@ -149,9 +176,13 @@ fn leave(change: ClockChange, hand: Hand, rest: &[Skew]) -> Option<Change> {
 
 /// Brings the last of these into force in a process in which the others are.
 pub(crate) fn apply(site: &dyn Site, host: &str, process: ProcessId, all: &[Skew]) -> Result<(), String> {
-    let Some(last) = all.last().filter(|skew| !skew.sabotaged) else { return Ok(()) };
-    let steps = Hand::of(last.clocks).iter().map(|hand| (*hand, enter(last.change, *hand, all)));
-    carry_out(site, host, process, steps)
+    carry_out(site, host, process, &changes_for_last(all))
+}
+
+/// The changes that add the last of these faults to clocks that already have the others.
+fn changes_for_last(all: &[Skew]) -> Vec<(Clock, Change)> {
+    let Some(last) = all.last().filter(|skew| !skew.sabotaged) else { return Vec::new() };
+    of_clocks(Hand::of(last.clocks).iter().map(|hand| (*hand, enter(last.change, *hand, all))))
 }
 
 /// Brings all of these into force in a new process.
@@ -165,13 +196,12 @@ pub(crate) fn heal(site: &dyn Site, host: &str, process: ProcessId, skew: &Skew,
         return Ok(());
     }
     let steps = Hand::of(skew.clocks).iter().filter_map(|hand| Some((*hand, leave(skew.change, *hand, rest)?)));
-    carry_out(site, host, process, steps)
+    carry_out(site, host, process, &of_clocks(steps))
 }
 
 /// What is done to true clocks so that a change comes into force.
 pub(crate) fn alone(clocks: Clocks, change: ClockChange) -> Vec<(Clock, Change)> {
-    let all = [Skew { clocks, change, before: None, trouble: None, sabotaged: false }];
-    of_clocks(Hand::of(clocks).iter().map(|hand| (*hand, enter(change, *hand, &all))))
+    changes_for_last(&[Skew { clocks, change, before: None, trouble: None, sabotaged: false }])
 }
 
 /// Whether it is the clocks of a host's kernel that are skewed.
@@ -183,18 +213,12 @@ fn of_clocks(steps: impl Iterator<Item = (Hand, Change)>) -> Vec<(Clock, Change)
     steps.flat_map(|(hand, change)| hand.clocks().iter().map(move |clock| (*clock, change))).collect()
 }
 
-fn carry_out(
-    site: &dyn Site,
-    host: &str,
-    process: ProcessId,
-    steps: impl Iterator<Item = (Hand, Change)>,
-) -> Result<(), String> {
-    let changes = of_clocks(steps);
+fn carry_out(site: &dyn Site, host: &str, process: ProcessId, changes: &[(Clock, Change)]) -> Result<(), String> {
     if changes.is_empty() {
         return Ok(());
     }
     let clocks = site.clocks().map_err(|e| e.to_string())?;
-    clocks.skew(host, process, &changes).map_err(|e| e.to_string())
+    clocks.skew(host, process, changes).map_err(|e| e.to_string())
 }
 
 #[cfg(test)]

@@ -67,10 +67,9 @@ fn every_fault_of_clocks_is_proven_and_a_restarted_node_is_skewed_again() {
     assert!(evidence.is_some_and(|line| line.contains("\"n1_wall_ahead_ms\":59000.0")), "{said}");
 }
 
-/// A client host hardly asks for the wall clock. Whether a program bypasses the vDSO or never looks at
-/// a clock, skewing that clock did nothing, and a run in which a fault did nothing proves nothing.
+/// A client host does not read the wall clock. Skewing it has no effect, so the run proves nothing.
 #[test]
-fn a_process_that_does_not_ask_the_vdso_makes_the_verdict_unknown() {
+fn a_fault_on_a_clock_that_is_never_read_makes_the_verdict_unknown() {
     let _others = beside_others();
     if !can_run() {
         return;
@@ -82,5 +81,5 @@ fn a_process_that_does_not_ask_the_vdso_makes_the_verdict_unknown() {
     let output = finish(command, Duration::from_secs(60));
     let said = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("it bypasses the vDSO, or has no use for it"), "{said}");
+    assert!(said.contains("no process of c1 read the wall clock"), "{said}");
 }

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use duress_backend::clocks::Clocks;
 use duress_backend::disks::Disk;
 use duress_backend::{Error, Network, Process as _, ProcessSpec, ProcessState};
-use duress_local::{CLOCKS, DISKS, Outpost, sandbox};
+use duress_local::{DISKS, Outpost, sandbox};
 use duress_seed::Seed;
 use serde::Serialize;
 
@@ -262,12 +262,14 @@ impl Agent {
                 said(&drop(forgotten))
             }
             Ask::Process { number, what } => self.of_process(number, what),
+            Ask::PrepareClocks { changes } => said(&self.clocks()?.prepare("", &changes)?),
+            Ask::VerifyClocks => said(&self.clocks()?.verify("")?),
             Ask::Skew { number, changes } => {
-                said(&self.clocks().skew("", self.running(number)?.process.id(), &changes)?)
+                said(&self.clocks()?.skew("", self.running(number)?.process.id(), &changes)?)
             }
-            Ask::Read { number } => said(&self.clocks().read("", self.running(number)?.process.id())?),
+            Ask::Read { number } => said(&self.clocks()?.read("", self.running(number)?.process.id())?),
             Ask::Watch { number, within, enough } => {
-                said(&self.clocks().watch("", self.running(number)?.process.id(), within, &enough)?)
+                said(&self.clocks()?.watch("", self.running(number)?.process.id(), within, &enough)?)
             }
             Ask::Mount { directory } => {
                 let disk = DISKS.mount("", &directory)?;
@@ -284,8 +286,11 @@ impl Agent {
         }
     }
 
-    fn clocks(&self) -> &dyn Clocks {
-        self.kernel_clocks.as_ref().map_or(CLOCKS, |clocks| clocks)
+    fn clocks(&self) -> Result<&dyn Clocks, Error> {
+        match &self.kernel_clocks {
+            Some(clocks) => Ok(clocks),
+            None => Ok(self.host()?.clocks()),
+        }
     }
 
     fn host(&self) -> Result<&Outpost, Error> {

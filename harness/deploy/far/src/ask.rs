@@ -31,6 +31,10 @@ pub(crate) enum Ask {
     Forget { number: u64 },
     /// Something is done to a process.
     Process { number: u64, what: OfProcess },
+    /// Set the host's clocks before its main process starts.
+    PrepareClocks { changes: Vec<(Clock, Change)> },
+    /// Check that all processes use the host's clocks.
+    VerifyClocks,
     /// Skew its clocks.
     Skew { number: u64, changes: Vec<(Clock, Change)> },
     /// What it is told of the time.

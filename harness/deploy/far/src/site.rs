@@ -183,7 +183,8 @@ impl Site for Spread {
     }
 
     fn is_whole(&self) -> Result<(), Error> {
-        self.lines.all().try_for_each(|line| line.is_there())
+        self.lines.all().try_for_each(|line| line.is_there())?;
+        self.here.is_whole()
     }
 
     fn mishaps(&self) -> Vec<String> {
@@ -204,6 +205,20 @@ impl Site for Spread {
 impl Clocks for Spread {
     fn whose(&self, host: &str) -> Whose {
         self.line(host).map_or(Whose::Process, |line| line.clocks())
+    }
+
+    fn prepare(&self, host: &str, changes: &[(Clock, Change)]) -> Result<bool, Error> {
+        match self.line(host) {
+            Some(line) => line.ask(&Ask::PrepareClocks { changes: changes.to_vec() }),
+            None => self.here.clocks()?.prepare(host, changes),
+        }
+    }
+
+    fn verify(&self, host: &str) -> Result<Option<usize>, Error> {
+        match self.line(host) {
+            Some(line) => line.ask(&Ask::VerifyClocks),
+            None => self.here.clocks()?.verify(host),
+        }
     }
 
     fn skew(&self, host: &str, process: ProcessId, changes: &[(Clock, Change)]) -> Result<(), Error> {

@@ -18,7 +18,7 @@ use duress_backend::clocks::Clocks;
 use duress_backend::disks::Disks;
 use duress_backend::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
 use duress_backend::{Error, Family, HostSpec, Lacking, Process, ProcessSpec, Site};
-use duress_local::{CLOCKS, DISKS, PROBE_PORT, cpu_time_self};
+use duress_local::{DISKS, PROBE_PORT, cpu_time_self};
 use serde::de::DeserializeOwned;
 
 use crate::agent::now;
@@ -248,7 +248,8 @@ impl Site for Underlay {
     }
 
     fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
-        Ok(CLOCKS)
+        let why = "every host's processes run under its agent".into();
+        Err(Lacking { family: Family::Clocks, needs: "an agent".into(), why })
     }
 
     fn disks(&self) -> Result<&dyn Disks, Lacking> {

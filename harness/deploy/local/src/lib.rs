@@ -29,5 +29,5 @@ pub use error::DeployError;
 pub use identity::{Identity, Life};
 pub use leftovers::{Leftover, MARK, leftovers};
 pub use local::{HostNamespace, Local, Neighbour, Outpost, Process, cpu_time_self, is_stand_in};
-pub use plug::{BACKEND, CLOCKS, DISKS, stand_ins};
+pub use plug::{BACKEND, DISKS, stand_ins};
 pub use preflight::{Check, Preflight, preflight};

@@ -4,6 +4,7 @@
 //! the fabric. The fabric decides what passes; hosts know each other's Ethernet addresses from the
 //! start and speak no IPv6, so what a link carries is only what the processes on it send.
 
+mod clocks;
 mod family;
 mod hosts;
 mod limits;
@@ -14,11 +15,14 @@ pub(crate) mod pidfd;
 mod process;
 mod procfs;
 mod slow;
+mod spawn;
+mod tmp;
 
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use duress_backend::clocks::Clocks;
 use duress_backend::{HostSpec, ProcessSpec};
 use duress_fabric::{Fabric, Links, Options, PROBE_PORT, PortSpec, Prober, Wire};
 use duress_seed::Seed;
@@ -34,12 +38,15 @@ pub(crate) use hosts::switch_off_ipv6;
 
 use hosts::Host;
 use names::Names;
+use spawn::Spawner;
 
 /// The hosts of one run, joined by a fabric. Dropping it stops the fabric; processes started on
 /// the hosts have owners of their own.
 #[derive(Debug)]
 pub struct Local {
     hosts: Vec<Host>,
+    /// One for each of `hosts`.
+    spawners: Vec<Spawner>,
     fabric: Fabric,
     prober: Prober,
     /// What programs look names up in, unless that can't be had.
@@ -101,7 +108,8 @@ impl Local {
         // Ours don't need it, and most programs can do without.
         let names = Names::publish(named(&hosts))
             .inspect_err(|e| tracing::warn!("programs can't look up hosts by their names: {e}"));
-        let local = Local { hosts, fabric, prober, names: Mutex::new(names.ok()) };
+        let spawners = hosts.iter().map(|_| Spawner::default()).collect();
+        let local = Local { hosts, spawners, fabric, prober, names: Mutex::new(names.ok()) };
         local.wait_until_frames_pass()?;
         tracing::debug!(hosts = local.hosts.len(), "hosts are up");
         Ok(local)
@@ -174,8 +182,7 @@ impl Local {
     /// # Errors
     /// If there is no such host, if it has had 256 addresses, or the kernel refuses.
     pub fn renumber(&self, name: &str) -> Result<Ipv4Addr, DeployError> {
-        self.host(name)?;
-        let place = self.hosts().position(|host| host == name).unwrap_or_default();
+        let place = self.place(name)?;
         let address = hosts::renumber(&self.hosts, place)?;
         self.prober.set_address(place, self.hosts[place].reached_at());
         if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
@@ -222,17 +229,32 @@ impl Local {
     /// It gets the host's network namespace, a UTS namespace with the host's name and a session of
     /// its own; nothing on standard input; and the log as standard output and error. With
     /// `control` set, descriptor 3 is its end of a stream socket pair. It inherits no other
-    /// descriptor, and the environment with the additions given.
+    /// descriptor, and the environment with the additions given. An external program with a data
+    /// directory gets a private `/tmp`, which all later processes of the host share.
     ///
     /// # Errors
     /// If there is no such host, the log can't be opened or the program can't be executed.
     pub fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Process, DeployError> {
-        let host = self.host(host)?;
-        process::spawn(&host.name, &host.namespace, spec)
+        let place = self.place(host)?;
+        self.spawners[place].spawn(host, &self.hosts[place].namespace, spec)
+    }
+
+    pub(crate) fn clocks(&self, host: &str) -> Result<&dyn Clocks, DeployError> {
+        Ok(&self.spawners[self.place(host)?].clocks)
+    }
+
+    /// A host whose clock supervisor has exited, which has killed the host's processes.
+    pub(crate) fn host_without_supervisor(&self) -> Option<&str> {
+        let failed = |spawner: &Spawner| spawner.clocks.started().is_some_and(|clock| clock.has_failed());
+        self.spawners.iter().position(failed).map(|place| self.hosts[place].name.as_str())
     }
 
     fn host(&self, name: &str) -> Result<&Host, DeployError> {
-        self.hosts.iter().find(|host| host.name == name).ok_or_else(|| DeployError::UnknownHost {
+        Ok(&self.hosts[self.place(name)?])
+    }
+
+    fn place(&self, name: &str) -> Result<usize, DeployError> {
+        self.hosts().position(|host| host == name).ok_or_else(|| DeployError::UnknownHost {
             name: name.into(),
             known: self.hosts().collect::<Vec<_>>().join(", "),
         })

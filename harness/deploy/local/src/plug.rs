@@ -27,9 +27,6 @@ use crate::{DeployError, Local, cpu_time_self, preflight};
 /// Hosts as namespaces of this machine.
 pub static BACKEND: &dyn Backend = &Namespaces;
 
-/// The clocks of all processes of this machine that are this program's.
-pub static CLOCKS: &dyn Clocks = &clocks::Skewed;
-
 /// Disks under the directories of this machine.
 pub static DISKS: &dyn Disks = &disks::Mounts;
 
@@ -145,7 +142,12 @@ impl Site for Here {
     }
 
     fn clocks(&self) -> Result<&dyn Clocks, Lacking> {
-        Ok(CLOCKS)
+        Ok(self)
+    }
+
+    fn is_whole(&self) -> Result<(), Error> {
+        let failed = |host| Err(Error::failed(format!("the clock supervisor of {host} exited unexpectedly")));
+        self.0.host_without_supervisor().map_or(Ok(()), failed)
     }
 
     fn disks(&self) -> Result<&dyn Disks, Lacking> {

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use duress_clock::{Change, Clock, ClockError, read, skew};
+use duress_clock::{Change, Clock, ClockError, family, read, skew};
 use duress_local::{Identity, MARK};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -50,11 +50,20 @@ pub(super) fn hold(args: &ClockArgs, change: Change, lasts: Option<Duration>) ->
     let changes = args.changes(change);
     let mut skewed: Vec<i32> = Vec::new();
     let mut noted: Vec<Noted> = Vec::new();
+    // Without --tree, descendants that exist already are left alone.
+    let bystanders: Vec<i32> = family(args.pid).into_iter().filter(|pid| !args.tree && *pid != args.pid).collect();
     let mut skew_new = |first: bool| -> Result<(), Failure> {
-        for pid in args.processes() {
-            // One that has executed another program has true clocks again.
-            let stale = skewed.contains(&pid) && read(pid).is_ok_and(|state| !state.replaced);
-            if skewed.contains(&pid) && !(stale && change != Change::Reset) {
+        for pid in family(args.pid).into_iter().filter(|pid| !bystanders.contains(pid)) {
+            let (known, state) = (skewed.contains(&pid), read(pid));
+            // A child that was forked meanwhile has inherited the skew, and only needs the reset.
+            if !first && !known && state.as_ref().is_ok_and(|state| state.replaced) {
+                noted.extend(note(args, pid)?);
+                skewed.push(pid);
+                continue;
+            }
+            // A process that has executed another program has true clocks again.
+            let stale = known && state.is_ok_and(|state| !state.replaced);
+            if (known && !(stale && change != Change::Reset)) || (!args.tree && pid != args.pid) {
                 continue;
             }
             if lasts.is_some() && !stale {
@@ -83,8 +92,12 @@ pub(super) fn hold(args: &ClockArgs, change: Change, lasts: Option<Duration>) ->
         }
         skew_new(false)?;
     }
-    // All of them, whatever becomes of one.
-    let ended: Vec<_> = skewed.into_iter().map(|pid| reset(args, pid)).collect();
+    // A failure for one process must not prevent the reset of the others.
+    let mut ended: Vec<_> = skewed.iter().map(|pid| reset(args, *pid)).collect();
+    // Children that were forked since the last look.
+    let is_late =
+        |pid: &i32| !skewed.contains(pid) && !bystanders.contains(pid) && read(*pid).is_ok_and(|s| s.replaced);
+    ended.extend(family(args.pid).into_iter().filter(is_late).map(|pid| reset(args, pid)));
     let ended = ended.into_iter().fold(Ok(()), Result::and);
     if ended.is_ok() {
         let struck = |noted: Noted| noted.undone().map_err(|e| Failure::infrastructure("can't strike out an entry", e));

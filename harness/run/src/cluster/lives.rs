@@ -55,8 +55,11 @@ impl Cluster {
         let plan = self.target.node(node, &lock(&self.addresses), &data)?;
         let failed_before = self.disk(node).map_or(0, |disk| disk.counters().failed());
         let (attendant, stop) = (plan.attendant.clone(), plan.stop);
+        let prepared = self.skews.prepare(&*self.site, name);
         let process = spawn(&*self.site, name, plan, &directory.join("log"), Some(data))?;
-        self.skew(name, &*process);
+        if !prepared {
+            self.skew(name, &*process);
+        }
         for (resource, limit) in &state.limits {
             process.set_limit(*resource, Some(*limit))?;
         }
@@ -88,8 +91,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Skews the clocks of a new process as the faults in force have it. It is stopped for that as
-    /// soon as its program is loaded: before it has come to read a clock.
+    /// Applies the active clock faults to a new process, for back ends that can't do so before it starts.
     fn skew(&self, host: &str, process: &dyn Process) {
         let skews = self.skews.of(host);
         if skews.is_empty() {

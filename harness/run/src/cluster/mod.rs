@@ -154,8 +154,10 @@ impl Cluster {
             }
             false => Vec::new(),
         };
+        let skews = Skews::new(plan);
         let mut clients = Vec::new();
         for name in &plan.course.clients {
+            skews.prepare(&*site, name);
             let started = target.client_host(&addresses)?;
             let log = plan.directory.join("clients").join(name.as_str()).join("log");
             let process = spawn(&*site, name, started, &log, None)?;
@@ -171,7 +173,7 @@ impl Cluster {
             target,
             recorder,
             conducting,
-            skews: Skews::default(),
+            skews,
             node_names: plan.course.nodes.clone(),
             client_names: plan.course.clients.clone(),
             directory: plan.directory.clone(),

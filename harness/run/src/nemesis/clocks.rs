@@ -1,11 +1,11 @@
-//! Faults of clocks: skewed, and what their processes are told meanwhile and how often they ask.
+//! Injects and heals clock faults, and measures their effect on the target's processes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use duress_backend::clocks::{Enough, Watch};
-use duress_backend::{ErrorKind, ProcessState};
+use duress_backend::{ErrorKind, Process, ProcessState};
 use duress_fault::{ClockChange, Clocks, Resolved};
 use duress_history::{Host, Stage};
 use smol_str::{SmolStr, format_smolstr};
@@ -27,8 +27,7 @@ const TOLERATED_PPM: f64 = 50.0;
 const TOLERATED: f64 = 1e6;
 
 impl Nemesis {
-    /// Skews the clocks of a fault's hosts, in their processes of now and, until it is healed, in
-    /// those that are started meanwhile.
+    /// Skews the clocks of a fault's hosts, for their current processes and for those that start before the heal.
     pub(super) async fn skew_clocks(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -37,23 +36,27 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
             let (cluster, host) = (self.cluster.clone(), host.clone());
+            // The node's lock keeps a restart from missing this fault or applying it twice.
             let skewing = move || {
-                let process = cluster.process_id(&host);
-                let read = |process| cluster.site.clocks().ok()?.read(&host, process).ok();
-                let before = process.and_then(read);
-                let mut skew = Skew { clocks, change, before, trouble: None, sabotaged: !real };
-                let mut all = cluster.skews.of(&host);
-                all.push(skew.clone());
-                // Without a process, the next one is skewed when it starts.
-                skew.trouble = process.and_then(|process| skews::apply(&*cluster.site, &host, process, &all).err());
-                cluster.skews.add(&host, skew);
+                cluster.with_process(&host, |process| {
+                    let process = process.map(Process::id);
+                    let before = process.and_then(|process| cluster.site.clocks().ok()?.read(&host, process).ok());
+                    let mut skew = Skew { clocks, change, before, trouble: None, sabotaged: !real };
+                    let mut all = cluster.skews.of(&host);
+                    all.push(skew.clone());
+                    skew.trouble = process.and_then(|process| skews::apply(&*cluster.site, &host, process, &all).err());
+                    cluster.skews.add(&host, skew);
+                    if process.is_none() {
+                        cluster.skews.prepare(&*cluster.site, &host);
+                    }
+                });
             };
             blocking(skewing).await?;
         }
         Ok(())
     }
 
-    /// Takes it back.
+    /// Heals a clock fault.
     pub(super) async fn mend_clocks(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -62,13 +65,17 @@ impl Nemesis {
         for host in &resolved.hosts {
             let (cluster, name) = (self.cluster.clone(), host.clone());
             let healing = move || {
-                let healed = cluster.skews.remove(&name, clocks, change);
-                match (cluster.process_id(&name), healed) {
+                cluster.with_process(&name, |process| match (process, cluster.skews.remove(&name, clocks, change)) {
                     (Some(process), Some(skew)) => {
-                        skews::heal(&*cluster.site, &name, process, &skew, &cluster.skews.of(&name))
+                        skews::heal(&*cluster.site, &name, process.id(), &skew, &cluster.skews.of(&name))
                     }
-                    _ => Ok(()),
-                }
+                    (None, Some(_)) => {
+                        // The node is down, but other programs may run on its host.
+                        cluster.skews.prepare(&*cluster.site, &name);
+                        Ok(())
+                    }
+                    (_, None) => Ok(()),
+                })
             };
             if let Err(trouble) = blocking(healing).await? {
                 // The measurement that follows tells what became of it.
@@ -134,6 +141,13 @@ impl Nemesis {
             Ok(None) => return found.wrong.push(format!("{host} has no process")),
             Err(words) => return found.wrong.push(format!("{host}: {words}")),
         };
+        let processes = match self.verified(host).await {
+            Ok(processes) => processes,
+            Err(error) => return found.wrong.push(format!("{host}: {error}")),
+        };
+        if let Some(processes) = processes {
+            found.figure("processes", host, processes as f64);
+        }
         for (hand, strobe) in hands.iter().zip(strobes) {
             let one = Measured { host, hand: *hand, seen: &seen, strobe, ppm: skews::ppm(&all, *hand) };
             let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.of(hand.clock()));
@@ -145,18 +159,22 @@ impl Nemesis {
             let mut wrong = one.wrong(skews::touched(&all, *hand));
             wrong.extend(before.and_then(|before| one.wrong_jump(by, before.ahead_ns, before.at_ns)));
             if asks && seen.reads(hand.clock()) == 0 {
-                wrong.push(format!(
-                    "{host} has not asked for its {} clock: it bypasses the vDSO, or has no use for it",
-                    hand.name()
-                ));
+                let (clock, watched) = (hand.name(), WATCHED.as_millis());
+                wrong.push(format!("no process of {host} read the {clock} clock within {watched} ms"));
             }
             one.figures(&mut found.figures);
-            if wrong.is_empty() { found.seen.push(one.words(asks)) } else { found.wrong.append(&mut wrong) }
+            if wrong.is_empty() { found.seen.push(one.words(asks, processes)) } else { found.wrong.append(&mut wrong) }
         }
     }
 }
 
 impl Nemesis {
+    /// Checks that all processes of a host use its clock, and counts them where the back end can.
+    async fn verified(&self, host: &Host) -> Result<Option<usize>, RunError> {
+        let (cluster, host) = (self.cluster.clone(), host.clone());
+        Ok(blocking(move || cluster.site.clocks()?.verify(&host)).await??)
+    }
+
     /// Watches a host's process until `enough` has been seen. If it ends meanwhile, the next one is
     /// watched, if there is one in time; one whose program is still being loaded is tried again.
     async fn watched(&self, host: &Host, enough: &[Enough]) -> Result<Option<Watch>, String> {
@@ -247,7 +265,7 @@ impl Measured<'_> {
         TOLERATED + (self.ppm / 1e6 * self.seen.took(self.hand.clock()) as f64).abs()
     }
 
-    fn words(&self, asks: bool) -> String {
+    fn words(&self, asks: bool, processes: Option<usize>) -> String {
         let clock = self.hand.clock();
         let (ahead, ppm) = (self.seen.last.of(clock).ahead_ns, self.seen.ppm(clock));
         let mut words = match self.strobe {
@@ -259,6 +277,9 @@ impl Measured<'_> {
             None if ppm.abs() < 0.5 => format!("{} is {}", self.name(), off(ahead)),
             None => format!("{} is {} and {}", self.name(), off(ahead), runs(ppm)),
         };
+        if let Some(processes @ 2..) = processes {
+            words.push_str(&format!(" in all {processes} processes"));
+        }
         if asks {
             words.push_str(&format!(
                 " (asked {} times in {})",

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
 use duress_backend::ProcessState;
+use duress_clock::HostClock;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -64,9 +65,9 @@ impl Family {
     }
 
     /// Whether every one but the first is stopped.
-    pub(super) fn stands_still(&self) -> bool {
+    pub(super) fn stands_still(&self, clock: Option<&HostClock>) -> bool {
         let stopped = |pid: &Pid| {
-            let state = procfs::state(pid.as_raw() as u32);
+            let state = procfs::state(pid.as_raw() as u32, clock);
             matches!(state, Ok(ProcessState::Stopped | ProcessState::Gone) | Err(_))
         };
         self.others().iter().all(stopped)

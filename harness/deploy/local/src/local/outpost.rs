@@ -4,13 +4,15 @@
 use std::net::Ipv4Addr;
 use std::sync::{Mutex, PoisonError};
 
+use duress_backend::clocks::Clocks;
 use duress_backend::{Network, ProcessSpec};
 use duress_fabric::Wire;
 use serde::{Deserialize, Serialize};
 
 use super::hosts::{self, HostNamespace};
 use super::names::Names;
-use super::process::{self, Process};
+use super::process::Process;
+use super::spawn::Spawner;
 use crate::DeployError;
 
 /// A host of a run, as an outpost needs to know it.
@@ -27,6 +29,7 @@ pub struct Neighbour {
 pub struct Outpost {
     name: String,
     namespace: HostNamespace,
+    spawner: Spawner,
     place: usize,
     /// None on its machine's own network.
     wire: Option<Wire>,
@@ -59,7 +62,8 @@ impl Outpost {
             all.iter().enumerate().map(|(place, host)| (host.names.join(" "), hosts::address(place))).collect();
         let names =
             Names::publish(named(&all)).inspect_err(|e| tracing::warn!("hosts can't be looked up by name: {e}"));
-        Ok(Outpost { name, namespace, place, wire, all: Mutex::new(all), names: Mutex::new(names.ok()) })
+        let spawner = Spawner::default();
+        Ok(Outpost { name, namespace, spawner, place, wire, all: Mutex::new(all), names: Mutex::new(names.ok()) })
     }
 
     /// Where its frames go in and out, if somebody carries them.
@@ -72,7 +76,12 @@ impl Outpost {
     /// # Errors
     /// As there.
     pub fn spawn(&self, spec: ProcessSpec) -> Result<Process, DeployError> {
-        process::spawn(&self.name, &self.namespace, spec)
+        self.spawner.spawn(&self.name, &self.namespace, spec)
+    }
+
+    /// The clock of the host's processes.
+    pub fn clocks(&self) -> &dyn Clocks {
+        &self.spawner.clocks
     }
 
     /// A host of the run, this one or another, has a new address.

@@ -1,23 +1,16 @@
-//! Processes on hosts: starting, pausing, killing and measuring them.
-//!
-//! No parent-death signal is set on them: it would tie them to the *thread* that started them,
-//! and the end of the harness ends the sandbox and with it every process anyway.
-#![expect(unsafe_code, reason = "what happens between fork and exec is unsafe by nature")]
+//! Running processes on hosts: pausing, killing and measuring them.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::net::SocketAddrV4;
-use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_backend::{ProcessSpec, ProcessState, Resource};
+use duress_backend::{ProcessState, Resource};
+use duress_clock::HostClock;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -28,17 +21,13 @@ use super::limits;
 use super::pidfd::PidFd;
 use super::procfs;
 use super::slow::Slow;
-use crate::{DeployError, advice};
+use crate::DeployError;
 
-/// The descriptor number of the control channel in the process.
-const CONTROL: i32 = 3;
 /// How long a process may take to stop, go on or die. Waiting for a slow disk is the one thing
 /// that can hold it up.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long what a process leaves behind may take to die.
 const LEFTOVERS: Duration = Duration::from_secs(1);
-/// The program that is running now, whatever has become of its file.
-const THIS_PROGRAM: &str = "/proc/self/exe";
 
 /// A process on a host. Dropping it kills it.
 #[derive(Debug)]
@@ -48,6 +37,8 @@ pub struct Process {
     control: Mutex<Option<UnixStream>>,
     state: Mutex<State>,
     pub(super) slow: Mutex<Option<Slow>>,
+    /// The host's clock, if its supervisor traces this process.
+    clock: Option<Arc<HostClock>>,
 }
 
 /// By what it is known, and stopped.
@@ -77,94 +68,30 @@ struct Ended {
     cpu_time: Duration,
 }
 
-pub(super) fn spawn(host: &str, namespace: &HostNamespace, spec: ProcessSpec) -> Result<Process, DeployError> {
-    let log = open_log(&spec.log)?;
-    if let Some(data) = &spec.data_dir {
-        // A disk of ours may lie there already, and whoever asks it for anything must be able to die while it waits.
-        duress_disk::apart(|| fs::create_dir_all(data))
-            .map_err(|e| DeployError::kernel(format!("make {}", data.display()), e))?;
-    }
-    let errors = log.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
-    let control = spec.control.then(UnixStream::pair).transpose();
-    let (ours, theirs) = control.map_err(|e| DeployError::kernel("make a control channel", e))?.unzip();
-
-    let program = spec.program.as_deref().unwrap_or(Path::new(THIS_PROGRAM));
-    let mut command = Command::new(program);
-    command.args(&spec.args).envs(spec.env).stdin(Stdio::null()).stdout(log).stderr(errors);
-    if spec.program.is_none() {
-        command.arg0(std::env::args_os().next().unwrap_or_else(|| "duress".into()));
-    }
-    if let Some(directory) = &spec.working_dir {
-        command.current_dir(directory);
-    }
-    let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
-    let host_name = host.as_bytes().to_vec();
-    let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
-    // SAFETY: `move_to_host` makes only system calls, on memory and descriptors that are the
-    // closure's or outlive the call of `spawn` below.
-    unsafe { command.pre_exec(move || move_to_host(network, &host_name, theirs_raw)) };
-
-    let failed = |source: io::Error| DeployError::Spawn {
-        program: program.display().to_string(),
-        host: host.into(),
-        advice: match Errno::from_raw(source.raw_os_error().unwrap_or(0)) {
-            Errno::ENOENT => "Is the program there, and the directory to run it in?".into(),
-            Errno::EAGAIN => "A limit on processes is reached (`ulimit -u`, or the pids limit of a container)".into(),
-            other => advice::inside(other),
-        },
-        source,
-    };
-    let mut child = command.spawn().map_err(failed)?;
-    let handle = match PidFd::open(child.id()) {
-        Ok(handle) => handle,
-        Err(e) => {
-            // The child must not run on unowned; that it can't be killed would be one more symptom
-            // of what is reported here.
+impl Process {
+    /// Takes ownership of a child that has just been started. If that fails, the child is killed.
+    pub(super) fn adopt(
+        mut child: Child,
+        host: &str,
+        namespace: &HostNamespace,
+        control: Option<UnixStream>,
+        clock: Option<Arc<HostClock>>,
+    ) -> io::Result<Process> {
+        let pid = child.id();
+        let handle = PidFd::open(pid).inspect_err(|_| {
+            // A failure to kill it would be one more symptom of the error that is returned.
             let _ = child.kill().and_then(|()| child.wait());
-            return Err(failed(e.into()));
-        }
-    };
-    tracing::debug!(host, pid = child.id(), program = %program.display(), "process started");
-    let family = Family::of(child.id());
-    Ok(Process {
-        held: Arc::new(Held { host: host.into(), pid: child.id(), handle, family, paused: Mutex::new(false) }),
-        namespace: namespace.clone(),
-        control: Mutex::new(ours),
-        state: Mutex::new(State { child, limits_before: BTreeMap::new(), ended: None }),
-        slow: Mutex::default(),
-    })
-}
-
-fn open_log(path: &Path) -> Result<File, DeployError> {
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(path)
-        .map_err(|e| DeployError::kernel(format!("open the log {}", path.display()), e))
-}
-
-/// What the child does between fork and exec. Async-signal-safe: system calls only.
-fn move_to_host(network: Option<i32>, host_name: &[u8], control: Option<i32>) -> io::Result<()> {
-    // SAFETY: system calls on an open descriptor, and on a name that is borrowed for the call.
-    unsafe {
-        if let Some(network) = network {
-            Errno::result(libc::setns(network, libc::CLONE_NEWNET))?;
-        }
-        Errno::result(libc::unshare(libc::CLONE_NEWUTS))?;
-        Errno::result(libc::sethostname(host_name.as_ptr().cast(), host_name.len()))?;
-        Errno::result(libc::setsid())?;
-        // Descriptors of others in this program may lack close-on-exec. (std's own, by which it
-        // hears of errors here, must stay open until exec; hence not closed outright.)
-        let cloexec = libc::CLOSE_RANGE_CLOEXEC;
-        Errno::result(libc::syscall(libc::SYS_close_range, CONTROL, u32::MAX, cloexec))?;
-        match control {
-            // dup2 would leave close-on-exec set where there is nothing to duplicate.
-            Some(CONTROL) => Errno::result(libc::fcntl(CONTROL, libc::F_SETFD, 0))?,
-            Some(other) => Errno::result(libc::dup2(other, CONTROL))?,
-            None => 0,
-        };
+        })?;
+        let (family, paused) = (Family::of(pid), Mutex::new(false));
+        Ok(Process {
+            held: Arc::new(Held { host: host.into(), pid, handle, family, paused }),
+            namespace: namespace.clone(),
+            control: Mutex::new(control),
+            state: Mutex::new(State { child, limits_before: BTreeMap::new(), ended: None }),
+            slow: Mutex::default(),
+            clock,
+        })
     }
-    Ok(())
 }
 
 impl Held {
@@ -351,7 +278,7 @@ impl Process {
             return ProcessState::Gone;
         }
         // Not reaped yet, so the number is still this process's.
-        procfs::state(self.pid()).unwrap_or_else(|e| {
+        procfs::state(self.pid(), self.clock.as_deref()).unwrap_or_else(|e| {
             tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "can't read the state of a process");
             ProcessState::Unknown
         })
@@ -406,7 +333,9 @@ impl Process {
         let mut pause = Duration::from_micros(20);
         loop {
             let seen = self.state();
-            if seen == wanted && (wanted != ProcessState::Stopped || self.held.family.stands_still()) {
+            if seen == wanted
+                && (wanted != ProcessState::Stopped || self.held.family.stands_still(self.clock.as_deref()))
+            {
                 return Ok(());
             }
             if seen == ProcessState::Gone || Instant::now() >= deadline {

@@ -8,18 +8,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_backend::ProcessState;
+use duress_clock::HostClock;
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 
 /// The state of an unreaped child, by /proc. All its threads are looked at: the process's own line
-/// shows only the first, and the others may run on for a moment after a SIGSTOP.
-pub(super) fn state(pid: u32) -> io::Result<ProcessState> {
+/// shows only the first, and the others may run on for a moment after a SIGSTOP. `clock` is the
+/// clock whose supervisor traces the process, if any.
+pub(super) fn state(pid: u32, clock: Option<&HostClock>) -> io::Result<ProcessState> {
     let tasks = match fs::read_dir(format!("/proc/{pid}/task")) {
         Ok(tasks) => tasks,
         Err(e) if is_missing(&e) => return Ok(ProcessState::Gone),
         Err(e) => return Err(e),
     };
-    let mut seen = ProcessState::Gone;
+    let (mut seen, mut traced) = (ProcessState::Gone, false);
     for task in tasks {
         let letter = match task.and_then(|task| fs::read(task.path().join("stat"))) {
             Ok(stat) => state_letter(&stat)?,
@@ -30,8 +32,13 @@ pub(super) fn state(pid: u32) -> io::Result<ProcessState> {
         match letter {
             b'Z' | b'X' | b'x' => {}
             b'T' => seen = ProcessState::Stopped,
+            b't' => (seen, traced) = (ProcessState::Stopped, true),
             _ => return Ok(ProcessState::Running),
         }
+    }
+    // Only the tracer can distinguish a stop by a signal from its own short stops.
+    if traced && !clock.is_some_and(|clock| clock.is_stopped(pid as i32)) {
+        return Ok(ProcessState::Running);
     }
     Ok(seen)
 }
@@ -118,7 +125,7 @@ mod tests {
 
     #[test]
     fn this_process_runs_and_uses_time() {
-        assert_eq!(state(std::process::id()).expect("own state"), ProcessState::Running);
+        assert_eq!(state(std::process::id(), None).expect("own state"), ProcessState::Running);
         let own = cpu_time(std::process::id()).expect("own CPU time");
         assert!(own > Duration::ZERO);
         assert!(cpu_time_self() >= own);

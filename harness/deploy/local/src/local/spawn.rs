@@ -1,0 +1,157 @@
+//! Starts processes on a host, with the host's network, name, `/tmp` and clock.
+//!
+//! No parent-death signal is set on them: it would tie them to the *thread* that started them,
+//! and the end of the harness ends the sandbox and with it every process anyway.
+#![expect(unsafe_code, reason = "what happens between fork and exec is unsafe by nature")]
+
+use std::ffi::OsString;
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use duress_backend::ProcessSpec;
+use nix::errno::Errno;
+
+use super::clocks::HostClocks;
+use super::hosts::HostNamespace;
+use super::process::{Process, lock};
+use super::tmp::{Mounts, PrivateTmp};
+use crate::{DeployError, advice};
+
+/// The descriptor number of the control channel in the process.
+const CONTROL: i32 = 3;
+/// The running executable, even if its file has been replaced.
+pub(super) const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// The name under which this program was started.
+pub(super) fn program_name() -> OsString {
+    std::env::args_os().next().unwrap_or_else(|| "duress".into())
+}
+
+/// The state that the processes of one host share.
+#[derive(Debug, Default)]
+pub(super) struct Spawner {
+    pub(super) clocks: HostClocks,
+    /// Set when the host first starts an external program as a node.
+    tmp: Mutex<Option<PrivateTmp>>,
+    /// Whether a process with a data directory has been started.
+    has_node: AtomicBool,
+}
+
+impl Spawner {
+    pub(super) fn spawn(
+        &self,
+        host: &str,
+        namespace: &HostNamespace,
+        spec: ProcessSpec,
+    ) -> Result<Process, DeployError> {
+        let log = open_log(&spec.log)?;
+        if let Some(data) = &spec.data_dir {
+            // A faulty disk may be mounted there already, and a caller must be able to die while it waits for that.
+            duress_disk::apart(|| fs::create_dir_all(data))
+                .map_err(|e| DeployError::kernel(format!("make {}", data.display()), e))?;
+            self.has_node.store(true, Ordering::Relaxed);
+        }
+        let errors = log.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
+        let control = spec.control.then(UnixStream::pair).transpose();
+        let (ours, theirs) = control.map_err(|e| DeployError::kernel("make a control channel", e))?.unzip();
+        let mounts =
+            self.mounts(&spec).map_err(|e| DeployError::kernel(format!("make a private /tmp for {host}"), e))?;
+        // The node's attendant is part of the harness. Its timeouts and polls must follow the true clock.
+        let is_attendant = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
+        let clock = self.clocks.started().filter(|_| !is_attendant);
+
+        let program = spec.program.as_deref().unwrap_or(Path::new(THIS_PROGRAM));
+        let mut command = Command::new(program);
+        command.args(&spec.args).envs(spec.env).stdin(Stdio::null()).stdout(log).stderr(errors);
+        if spec.program.is_none() {
+            command.arg0(program_name());
+        }
+        if let Some(directory) = &spec.working_dir {
+            command.current_dir(directory);
+        }
+        let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
+        let host_name = host.as_bytes().to_vec();
+        let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
+        let enter_host = move || {
+            mounts.as_ref().map_or(Ok(()), Mounts::enter)?;
+            move_to_host(network, &host_name, theirs_raw)
+        };
+        let configure = |command: &mut Command| {
+            // SAFETY: `enter_host` makes only system calls, on memory and descriptors that are the
+            // closure's or outlive the spawn below.
+            unsafe { command.pre_exec(enter_host) };
+        };
+        let child = match clock {
+            Some(clock) => clock.spawn(command, configure),
+            None => {
+                configure(&mut command);
+                command.spawn()
+            }
+        };
+        let process = child.and_then(|child| Process::adopt(child, host, namespace, ours, clock.cloned()));
+        let process = process.map_err(|source| spawn_error(program, host, source))?;
+        tracing::debug!(host, pid = process.pid(), program = %program.display(), "process started");
+        Ok(process)
+    }
+
+    /// Built-in targets do not use `/tmp`, and the programs of a container image have their own.
+    fn mounts(&self, spec: &ProcessSpec) -> io::Result<Option<Mounts>> {
+        let mut tmp = lock(&self.tmp);
+        if let (None, Some(_), Some(data_dir)) = (&*tmp, &spec.program, &spec.data_dir) {
+            *tmp = PrivateTmp::create(data_dir)?;
+        }
+        tmp.as_mut().map(|tmp| tmp.mounts(spec)).transpose()
+    }
+}
+
+fn spawn_error(program: &Path, host: &str, source: io::Error) -> DeployError {
+    DeployError::Spawn {
+        program: program.display().to_string(),
+        host: host.into(),
+        advice: match Errno::from_raw(source.raw_os_error().unwrap_or(0)) {
+            Errno::ENOENT => "Is the program there, and the directory to run it in?".into(),
+            Errno::EAGAIN => "A limit on processes is reached (`ulimit -u`, or the pids limit of a container)".into(),
+            other => advice::inside(other),
+        },
+        source,
+    }
+}
+
+fn open_log(path: &Path) -> Result<File, DeployError> {
+    OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(path)
+        .map_err(|e| DeployError::kernel(format!("open the log {}", path.display()), e))
+}
+
+/// What the child does between fork and exec. Async-signal-safe: system calls only.
+fn move_to_host(network: Option<i32>, host_name: &[u8], control: Option<i32>) -> io::Result<()> {
+    // SAFETY: system calls on an open descriptor, and on a name that is borrowed for the call.
+    unsafe {
+        if let Some(network) = network {
+            Errno::result(libc::setns(network, libc::CLONE_NEWNET))?;
+        }
+        Errno::result(libc::unshare(libc::CLONE_NEWUTS))?;
+        Errno::result(libc::sethostname(host_name.as_ptr().cast(), host_name.len()))?;
+        Errno::result(libc::setsid())?;
+        // Descriptors of others in this program may lack close-on-exec. (std's own, by which it
+        // hears of errors here, must stay open until exec; hence not closed outright.)
+        let cloexec = libc::CLOSE_RANGE_CLOEXEC;
+        Errno::result(libc::syscall(libc::SYS_close_range, CONTROL, u32::MAX, cloexec))?;
+        match control {
+            // dup2 would leave close-on-exec set where there is nothing to duplicate.
+            Some(CONTROL) => Errno::result(libc::fcntl(CONTROL, libc::F_SETFD, 0))?,
+            Some(other) => Errno::result(libc::dup2(other, CONTROL))?,
+            None => 0,
+        };
+    }
+    Ok(())
+}
