@@ -29,6 +29,7 @@ use serde::Serialize;
 use crate::ask::{Ask, OfDisk, OfProcess};
 use crate::groups;
 use crate::kernel_clocks::KernelClocks;
+use crate::sidecar_logs::SidecarLogs;
 use crate::stream::{ALIVE, HELLO, Kind, LEASE, Reader, Writer, go_on, lock};
 use crate::underlay::HostNetwork;
 
@@ -134,6 +135,7 @@ struct Agent {
     heard: Arc<AtomicU64>,
     host: OnceLock<Outpost>,
     processes: Mutex<BTreeMap<u64, Arc<Running>>>,
+    sidecar_logs: Mutex<SidecarLogs>,
     disks: Mutex<Vec<Arc<dyn Disk>>>,
     /// The network that its host is on, if that isn't ours.
     host_network: HostNetwork,
@@ -145,6 +147,8 @@ struct Agent {
 struct Running {
     process: duress_local::Process,
     log: Mutex<File>,
+    /// The folder with the logs of its sidecars, if the process is a node.
+    node_folder: Option<PathBuf>,
     /// What it is still to be told over its control channel.
     told: mpsc::Sender<Vec<u8>>,
 }
@@ -167,6 +171,7 @@ impl Agent {
             heard: reader.heard(),
             host: OnceLock::new(),
             processes: Mutex::default(),
+            sidecar_logs: Mutex::default(),
             disks: Mutex::default(),
             host_network: HostNetwork::default(),
             kernel_clocks: KernelClocks::here(),
@@ -209,7 +214,7 @@ impl Agent {
                 }
                 Kind::Alive => agent.writer.heard(number),
                 Kind::End => return Ok(()),
-                Kind::Answer | Kind::Log => {}
+                Kind::Answer | Kind::Log | Kind::SidecarLog => {}
             }
         }
     }
@@ -304,6 +309,8 @@ impl Agent {
             clocks.outlive_nobody(|id| living().any(|process| process.id() == id))?;
         }
         let path = spec.log.clone();
+        let node_folder = path.parent().filter(|_| spec.data_dir.is_some()).map(Path::to_owned);
+        lock(&self.sidecar_logs).starting(&path);
         // Earlier lives wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
         let process = self.host()?.spawn(spec)?;
@@ -327,7 +334,7 @@ impl Agent {
                 }
             });
         }
-        let running = Arc::new(Running { process, log: Mutex::new(log), told });
+        let running = Arc::new(Running { process, log: Mutex::new(log), node_folder, told });
         let (agent, followed) = (self.clone(), Arc::downgrade(&running));
         lock(&self.processes).insert(number, running);
         thread::spawn(move || {
@@ -352,6 +359,10 @@ impl Agent {
             if self.writer.send(Kind::Log, number, &buffer[..read]).is_err() {
                 return;
             }
+        }
+        if let Some(folder) = &running.node_folder {
+            // After an error, the next call resumes at the same byte.
+            let _ = lock(&self.sidecar_logs).forward(folder, |chunk| self.writer.send(Kind::SidecarLog, number, chunk));
         }
     }
 

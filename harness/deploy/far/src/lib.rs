@@ -27,6 +27,7 @@
 mod agent;
 mod ask;
 mod broker;
+mod calls;
 mod docker;
 mod groups;
 mod kernel_clocks;
@@ -35,6 +36,7 @@ mod machine;
 mod mishaps;
 mod monitor;
 mod program;
+mod sidecar_logs;
 mod site;
 mod ssh;
 mod stream;

@@ -1,5 +1,8 @@
 //! The controller's end of the line to one agent: calls and their answers, frames, control channels and logs.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
@@ -22,18 +25,17 @@ use serde::de::DeserializeOwned;
 use crate::agent;
 use crate::ask::Ask;
 use crate::broker::{self, Wanted};
+use crate::calls::{self, Answer, Calls, Request};
 use crate::mishaps::{Ahead, Mishaps};
-use crate::monitor::Machine;
+use crate::monitor::{Awake, Machine};
 use crate::stream::{ALIVE, Kind, LEASE, Reader, Writer, go_on, lock};
-use crate::world;
+use crate::{sidecar_logs, world};
 
 /// How long an agent may take to say its first word: a machine boots meanwhile, or an image is fetched.
 const START: Duration = Duration::from_secs(180);
 
 /// How long after an attempt to find an agent again there is another.
 const AGAIN: Duration = Duration::from_millis(200);
-
-type Answer = Result<Vec<u8>, Error>;
 
 /// The line to an agent, which has one host.
 pub(crate) struct Line {
@@ -45,15 +47,16 @@ pub(crate) struct Line {
     /// The machine that it is on, if that can be told to stand still or lose its power.
     machine: Option<Arc<Machine>>,
     /// What is asked once more of an agent that begins anew.
-    lasts: Mutex<Vec<Vec<u8>>>,
+    lasts: Mutex<Vec<Request>>,
     stream: Mutex<UnixStream>,
     writer: Writer,
     /// How many messages were heard from it.
     heard: Arc<AtomicU64>,
     /// None where its host is on a network that isn't ours.
     wire: Option<Wire>,
-    /// Calls that wait for their answers; none once the agent is lost.
-    calls: Mutex<Option<BTreeMap<u64, mpsc::Sender<Answer>>>>,
+    calls: Calls,
+    /// The base timeout of a call.
+    call_timeout: Duration,
     number: AtomicU64,
     processes: Mutex<BTreeMap<u64, Ends>>,
     /// The run's directory, here and there.
@@ -90,6 +93,8 @@ impl Patient {
 /// What a process's log and control channel are connected to.
 struct Ends {
     log: File,
+    /// The folder of its log.
+    folder: PathBuf,
     control: Option<UnixStream>,
 }
 
@@ -116,11 +121,44 @@ impl Line {
         let host = wanted.host.clone();
         let failed = |why: &dyn fmt::Display| Error::failed(format!("no agent for {host}: {why}"));
         let stream = broker::ask(&wanted).map_err(|e| failed(&e))?;
-        let cloned = || stream.try_clone().map_err(|e| failed(&e));
-        stream.set_read_timeout(Some(START)).map_err(|e| failed(&e))?;
         let monitored = world::named(&wanted.world).is_some_and(|world| world.has_monitors());
         let monitor = monitored.then(|| broker::monitor(&host)).transpose().map_err(|e| failed(&e))?;
-        let machine = monitor.map(|monitor| Arc::new(Machine::new(monitor)));
+        let call_timeout = calls::base_timeout(monitored).map_err(|e| failed(&e))?;
+        let machine = monitor.map(|monitor| Arc::new(Machine::new(monitor, START + call_timeout)));
+        let line = Line::connect(stream, wanted, lasting, machine, wire, directory, call_timeout)?;
+        let carrying = line.clone();
+        let there = line.ask_for_good(&Ask::Up { place, all: all.to_vec() })?;
+        // Nobody else sets it.
+        let _ = line.there.set(there);
+        thread::spawn(move || carrying.carry());
+        line.has_its_size()?;
+        let ahead = line.ahead()?;
+        // Nobody else sets it.
+        let _ = line.ahead.set(ahead);
+        tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", ahead.by / 1_000_000);
+        let watched = Arc::downgrade(&line);
+        thread::spawn(move || {
+            while watched.upgrade().is_some_and(|line| line.look_at_its_clock()) {
+                thread::sleep(ALIVE);
+            }
+        });
+        Ok(line)
+    }
+
+    /// Waits for the agent's greeting on `stream`, then starts the threads for replies, heartbeats and deadlines.
+    fn connect(
+        stream: UnixStream,
+        wanted: Wanted,
+        lasting: bool,
+        machine: Option<Arc<Machine>>,
+        wire: Option<Wire>,
+        directory: &Path,
+        call_timeout: Duration,
+    ) -> Result<Arc<Line>, Error> {
+        let host = wanted.host.clone();
+        let failed = |why: &dyn fmt::Display| Error::failed(format!("no agent for {host}: {why}"));
+        let cloned = || stream.try_clone().map_err(|e| failed(&e));
+        stream.set_read_timeout(Some(START)).map_err(|e| failed(&e))?;
         let mut reader = Reader::new(Patient { stream: cloned()?, machine: machine.clone() });
         reader.greeted().map_err(|why| {
             let words = broker::first_words(&host);
@@ -138,7 +176,8 @@ impl Line {
             heard: reader.heard(),
             stream: Mutex::new(stream),
             wire,
-            calls: Mutex::new(Some(BTreeMap::new())),
+            calls: Calls::new(),
+            call_timeout,
             number: AtomicU64::new(1),
             processes: Mutex::default(),
             here: directory.to_owned(),
@@ -146,29 +185,42 @@ impl Line {
             ahead: OnceLock::new(),
             mishaps: Mutex::default(),
         });
-        let (listening, carrying, beating) = (line.clone(), line.clone(), Arc::downgrade(&line));
+        let (listening, beating, watched) = (line.clone(), Arc::downgrade(&line), Arc::downgrade(&line));
         thread::spawn(move || listening.listen(reader));
         thread::spawn(move || {
             while beating.upgrade().is_some_and(|line| line.beat()) {
                 thread::sleep(ALIVE);
             }
         });
-        let there = line.ask_for_good(&Ask::Up { place, all: all.to_vec() })?;
-        // Nobody else sets it.
-        let _ = line.there.set(there);
-        thread::spawn(move || carrying.carry());
-        line.has_its_size()?;
-        let ahead = line.ahead()?;
-        // Nobody else sets it.
-        let _ = line.ahead.set(ahead);
-        tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", ahead.by / 1_000_000);
-        let watched = Arc::downgrade(&line);
+        // The watchdog needs a thread of its own: all the others write, and a write can block.
         thread::spawn(move || {
-            while watched.upgrade().is_some_and(|line| line.look_at_its_clock()) {
+            while watched.upgrade().is_some_and(|line| line.enforce_deadlines()) {
                 thread::sleep(ALIVE);
             }
         });
         Ok(line)
+    }
+
+    /// Gives up the host if a call is overdue. Returns whether the connection is still open.
+    fn enforce_deadlines(&self) -> bool {
+        if let Some(reason) = self.calls.overdue(Instant::now()) {
+            self.give_up(reason);
+        }
+        self.calls.closed().is_none()
+    }
+
+    /// Declares the host lost, which fails every call and ends the run as an infrastructure failure.
+    fn give_up(&self, reason: String) {
+        if self.calls.close(reason.clone()) {
+            tracing::error!(host = self.host, reason, "the host is lost");
+        }
+        self.disconnect();
+    }
+
+    /// Shuts the socket down, which also releases a thread that is blocked writing to it and holds the writer's lock.
+    fn disconnect(&self) {
+        // It may be closed already.
+        let _ = lock(&self.stream).shutdown(Shutdown::Both);
     }
 
     /// Sees that the host has no more than it was to have.
@@ -258,17 +310,17 @@ impl Line {
         let Some(there) = self.there.get().filter(|_| self.lasting) else {
             return Err(io::ErrorKind::Unsupported.into());
         };
+        self.disconnect();
         let wanted = Wanted { again: Some(there.clone()), ..self.wanted.clone() };
         let began = Instant::now();
         let mut last = io::Error::from(io::ErrorKind::NotConnected);
-        while began.elapsed() < LEASE && lock(&self.calls).is_some() {
+        while began.elapsed() < LEASE && self.calls.closed().is_none() {
             let found = broker::ask(&wanted).and_then(|stream| {
                 stream.set_read_timeout(Some(LEASE))?;
                 reader.turn_to(stream.try_clone()?);
                 reader.greeted().map_err(|why| io::Error::other(why.unwrap_or_default()))?;
-                go_on(&self.writer, reader, stream.try_clone()?)?;
-                *lock(&self.stream) = stream;
-                Ok(())
+                *lock(&self.stream) = stream.try_clone()?;
+                go_on(&self.writer, reader, stream)
             });
             match found {
                 Ok(()) => {
@@ -288,10 +340,7 @@ impl Line {
     fn boot(self: &Arc<Self>, reader: &mut Reader) -> io::Result<()> {
         let began = Instant::now();
         self.end_processes();
-        for waits in lock(&self.calls).as_mut().map(std::mem::take).unwrap_or_default().into_values() {
-            // Who has stopped waiting doesn't want to know.
-            let _ = waits.send(Err(Error::gone(format!("{} has lost its power", self.host))));
-        }
+        self.calls.fail_all(|| Error::gone(format!("{} has lost its power", self.host)));
         let stream = broker::ask(&self.wanted)?;
         stream.set_read_timeout(Some(START))?;
         reader.turn_to(Patient { stream: stream.try_clone()?, machine: None });
@@ -342,11 +391,7 @@ impl Line {
                 }
                 Kind::Answer => {
                     let answer = postcard::from_bytes(body).unwrap_or_else(|e| Err(Error::failed(e)));
-                    let waits = lock(&self.calls).as_mut().and_then(|calls| calls.remove(&number));
-                    if let Some(waits) = waits {
-                        // Who has stopped waiting doesn't want to know.
-                        let _ = waits.send(answer);
-                    }
+                    self.calls.complete(number, answer);
                 }
                 Kind::Control => {
                     let mut processes = lock(&self.processes);
@@ -365,14 +410,23 @@ impl Line {
                         tracing::warn!(host = self.host, %error, "a log has gaps");
                     }
                 }
+                Kind::SidecarLog => {
+                    if let Some(ends) = lock(&self.processes).get(&number)
+                        && let Err(error) = sidecar_logs::append(&ends.folder, body)
+                    {
+                        tracing::warn!(host = self.host, %error, "a sidecar's log has gaps");
+                    }
+                }
                 Kind::Alive => self.writer.heard(number),
                 Kind::Ask | Kind::End => {}
             }
         };
+        self.give_up(match why.kind() {
+            io::ErrorKind::WouldBlock => format!("its agent has sent nothing for {} s", LEASE.as_secs()),
+            io::ErrorKind::UnexpectedEof => "its agent has closed the connection".into(),
+            _ => format!("the connection to its agent failed: {why}"),
+        });
         self.writer.end();
-        if lock(&self.calls).take().is_some() {
-            tracing::error!(host = self.host, %why, "the host is lost");
-        }
         self.machine.iter().filter(|machine| machine.is_off()).for_each(|machine| machine.came_up(false));
         self.end_processes();
         self.wire.iter().for_each(Wire::cut);
@@ -380,21 +434,22 @@ impl Line {
 
     /// Whether the agent is there, or may still be found again.
     pub(crate) fn is_there(&self) -> Result<(), Error> {
-        if lock(&self.calls).is_some() { Ok(()) } else { Err(self.lost()) }
+        if self.calls.closed().is_none() { Ok(()) } else { Err(self.lost()) }
     }
 
     fn lost(&self) -> Error {
-        Error { kind: ErrorKind::Lost, words: format!("the host of {} is lost: its agent doesn't answer", self.host) }
+        let reason = self.calls.closed().unwrap_or_else(|| "nothing can be sent to its agent".into());
+        Error { kind: ErrorKind::Lost, words: format!("the host of {} is lost: {reason}", self.host) }
     }
 
-    /// Asks for something, and waits for the answer.
+    /// Makes a call and waits for its reply, at most until its [deadline](Request::new).
     ///
     /// # Errors
-    /// As whoever does it has it, or that the host is lost.
+    /// The error that the agent returns, or [`ErrorKind::Lost`] if there is no reply.
     pub(crate) fn ask<T: DeserializeOwned>(&self, ask: &Ask) -> Result<T, Error> {
-        let ask = postcard::to_stdvec(ask).map_err(Error::failed)?;
-        let _awake = self.machine.as_ref().map(|machine| machine.awake()).transpose()?;
-        postcard::from_bytes(&self.call(&ask)?).map_err(Error::failed)
+        let request = Request::new(ask, self.call_timeout)?;
+        let _awake = self.awake()?;
+        postcard::from_bytes(&self.call(&request)?).map_err(Error::failed)
     }
 
     /// Asks for something that is to hold for the agents that come after a power loss, too.
@@ -404,17 +459,28 @@ impl Line {
     pub(crate) fn ask_for_good<T: DeserializeOwned>(&self, ask: &Ask) -> Result<T, Error> {
         let answer = self.ask(ask)?;
         if self.machine.is_some() {
-            lock(&self.lasts).push(postcard::to_stdvec(ask).map_err(Error::failed)?);
+            lock(&self.lasts).push(Request::new(ask, self.call_timeout)?);
         }
         Ok(answer)
     }
 
-    fn call(&self, ask: &[u8]) -> Answer {
+    /// Keeps the host's machine, if it has one, running until the guard is dropped. A machine that does not boot in
+    /// time is lost.
+    fn awake(&self) -> Result<Option<Awake<'_>>, Error> {
+        let awake = self.machine.as_ref().map(|machine| machine.awake()).transpose();
+        awake.inspect_err(|error| {
+            if error.kind == ErrorKind::Lost {
+                self.give_up(error.words.clone());
+            }
+        })
+    }
+
+    fn call(&self, request: &Request) -> Answer {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
-        let (answers, answer) = mpsc::channel();
-        lock(&self.calls).as_mut().ok_or_else(|| self.lost())?.insert(number, answers);
-        self.writer.send(Kind::Ask, number, ask).map_err(|_| self.lost())?;
-        // The sender goes with the line.
+        let answer = self.calls.register(number, request);
+        self.is_there()?;
+        self.writer.send(Kind::Ask, number, &request.body).map_err(|_| self.lost())?;
+        // The watchdog disconnects the channel at the deadline.
         answer.recv().map_err(|_| self.lost())?
     }
 
@@ -444,10 +510,11 @@ impl Line {
         self.bring(&spec)?;
         let log = OpenOptions::new().create(true).append(true).open(&spec.log).map_err(Error::failed)?;
         let number = self.number.fetch_add(1, Ordering::Relaxed);
+        let folder = spec.log.parent().map(Path::to_owned).unwrap_or_default();
         let pair = spec.control.then(UnixStream::pair).transpose().map_err(Error::failed)?;
         let (ours, theirs) = pair.unzip();
         let listening = theirs.as_ref().map(UnixStream::try_clone).transpose().map_err(Error::failed)?;
-        lock(&self.processes).insert(number, Ends { log, control: theirs });
+        lock(&self.processes).insert(number, Ends { log, folder, control: theirs });
         let started = self.ask::<()>(&Ask::Spawn { number, spec: self.translated(spec) });
         if let Err(error) = started {
             lock(&self.processes).remove(&number);
@@ -524,11 +591,17 @@ impl Line {
 
     /// Ends the agent, and everything that it has made.
     pub(crate) fn hang_up(&self) {
-        lock(&self.calls).take();
+        self.calls.close("the run has ended".into());
         self.wire.iter().for_each(Wire::cut);
-        self.writer.end();
-        // It may be gone.
-        let _ = self.writer.send(Kind::End, 0, &[]);
-        let _ = lock(&self.stream).shutdown(Shutdown::Both);
+        // An agent that has stopped reading would block the farewell for ever. It ends by itself without one.
+        let (sent, is_sent) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                self.writer.end();
+                let _ = sent.send(self.writer.send(Kind::End, 0, &[]));
+            });
+            let _ = is_sent.recv_timeout(LEASE);
+            self.disconnect();
+        });
     }
 }

@@ -18,6 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// A machine that can be told to stand still, and whose power can be cut.
 pub(crate) struct Machine {
     monitor: PathBuf,
+    /// How long it may take to come up again after a power loss.
+    boot_timeout: Duration,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -46,22 +48,21 @@ enum Power {
 
 impl Machine {
     /// The one whose emulator listens there.
-    pub(crate) fn new(monitor: PathBuf) -> Machine {
+    pub(crate) fn new(monitor: PathBuf, boot_timeout: Duration) -> Machine {
         let state =
             State { power: Power::On, still: false, needed: 0, since: None, woken: None, stood: Duration::ZERO };
-        Machine { monitor, state: Mutex::new(state), changed: Condvar::new() }
+        Machine { monitor, boot_timeout, state: Mutex::new(state), changed: Condvar::new() }
     }
 
-    /// Has it awake until that is dropped. Waits for one that is off.
+    /// Keeps the machine running until the guard is dropped. If it is powered off, waits for it to boot.
     ///
     /// # Errors
     /// If it doesn't come up, or can't be woken.
     pub(crate) fn awake(&self) -> Result<Awake<'_>, Error> {
-        let mut state = lock(&self.state);
-        while state.power == Power::Off {
-            state = self.changed.wait(state).unwrap_or_else(std::sync::PoisonError::into_inner);
-        }
-        if state.power == Power::Lost {
+        let booted =
+            self.changed.wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == Power::Off);
+        let (mut state, _) = booted.unwrap_or_else(std::sync::PoisonError::into_inner);
+        if state.power != Power::On {
             return Err(Error { kind: ErrorKind::Lost, words: "the machine has not come up again".into() });
         }
         if state.still && state.needed == 0 {

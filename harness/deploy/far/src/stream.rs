@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The agent's first line. It changes with the messages.
-pub(crate) const HELLO: &str = "duress-agent 3";
+pub(crate) const HELLO: &str = "duress-agent 4";
 /// What begins the broker's line if nobody could be started.
 pub(crate) const FAILED: &str = "duress-failed: ";
 /// Whoever has nothing to say says so this often.
@@ -41,9 +41,12 @@ pub(crate) enum Kind {
     Alive,
     /// Nobody needs the agent any more.
     End,
+    /// A piece of the log of one of a node's sidecars: see [`sidecar_logs`](crate::sidecar_logs).
+    SidecarLog,
 }
 
-const KINDS: [Kind; 7] = [Kind::Frame, Kind::Ask, Kind::Answer, Kind::Control, Kind::Log, Kind::Alive, Kind::End];
+const KINDS: [Kind; 8] =
+    [Kind::Frame, Kind::Ask, Kind::Answer, Kind::Control, Kind::Log, Kind::Alive, Kind::End, Kind::SidecarLog];
 
 impl Kind {
     /// Whether it is said again over another stream.
