@@ -39,7 +39,7 @@ pub(crate) enum Kv {
         #[command(flatten)]
         asked: Asked,
     },
-    /// Write it
+    /// Write a value: an integer, or any other text exactly as given
     Put {
         key: String,
         #[arg(value_parser = value, allow_negative_numbers = true)]
@@ -47,13 +47,17 @@ pub(crate) enum Kv {
         #[command(flatten)]
         asked: Asked,
     },
-    /// Write it if it holds FROM
+    /// Write TO if the register holds FROM
     Cas {
         key: String,
+        /// The expected value; `nil` stands for a register that was never written
         #[arg(value_parser = value, allow_negative_numbers = true)]
         from: Value,
         #[arg(value_parser = value, allow_negative_numbers = true)]
         to: Value,
+        /// Take a FROM of `nil` as that text
+        #[arg(long)]
+        literal: bool,
         #[command(flatten)]
         asked: Asked,
     },
@@ -65,12 +69,10 @@ pub(crate) enum Kv {
     },
 }
 
-/// A whole number, or text.
+/// An integer if it prints back as `text`, otherwise the text itself. `007`, `nil` and JSON are all text.
 fn value(text: &str) -> Result<Value, String> {
-    Ok(match text {
-        "nil" => Value::Nil,
-        _ => text.parse().map_or_else(|_| Value::Text(text.into()), Value::Int),
-    })
+    let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
+    Ok(number.map_or_else(|| Value::Text(text.into()), Value::Int))
 }
 
 /// How often a register is read that is watched.
@@ -80,8 +82,10 @@ pub(crate) fn kv(asked: &Kv) -> Result<ExitCode, Failure> {
     match asked {
         Kv::Get { key, asked } => asked.ask(RegisterOp::Read.on(key.as_str())),
         Kv::Put { key, value, asked } => asked.ask(RegisterOp::Write(value.clone()).on(key.as_str())),
-        Kv::Cas { key, from, to, asked } => {
-            asked.ask(RegisterOp::Cas { from: from.clone(), to: to.clone() }.on(key.as_str()))
+        Kv::Cas { key, from, to, literal, asked } => {
+            let is_unset = !literal && matches!(from, Value::Text(text) if text == "nil");
+            let from = if is_unset { Value::Nil } else { from.clone() };
+            asked.ask(RegisterOp::Cas { from, to: to.clone() }.on(key.as_str()))
         }
         Kv::Watch { key, asked } => {
             let mut last = None;

@@ -39,8 +39,8 @@ fn asked(op: &Op) -> Option<api::Op> {
     let step = |key, step| Some(api::Op::Txn { steps: vec![(key, step)] });
     Some(match (op.name(), op.value.as_sequence()) {
         ("read", _) => api::Op::Read { key },
-        ("write", _) => api::Op::Write { key, value: text(&op.value).unwrap_or_default() },
-        ("cas", Some([from, to])) => api::Op::Cas { key, from: text(from), to: text(to).unwrap_or_default() },
+        ("write", _) => api::Op::Write { key, value: text(&op.value)? },
+        ("cas", Some([from, to])) => api::Op::Cas { key, from: text(from), to: text(to)? },
         ("acquire", _) => api::Op::Acquire { lock: key, lease: lease()? },
         ("renew", _) => api::Op::Renew { lock: key, token: token()?, lease: lease()? },
         ("release", _) => api::Op::Release { lock: key, token: Token(op.value.as_u64()?) },
@@ -153,11 +153,11 @@ fn text(value: &Value) -> Option<SmolStr> {
     }
 }
 
+/// The inverse of [`text`]. Only the canonical spelling of an integer is a number, so `007` and `+7` stay text.
 fn value(stored: Option<&SmolStr>) -> Value {
-    match stored {
-        None => Value::Nil,
-        Some(text) => text.parse().map_or_else(|_| Value::Text(text.clone()), Value::Int),
-    }
+    let Some(text) = stored else { return Value::Nil };
+    let is_canonical = text == "0" || !(text.starts_with(['+', '0']) || text.starts_with("-0"));
+    text.parse().ok().filter(|_| is_canonical).map_or_else(|| Value::Text(text.clone()), Value::Int)
 }
 
 fn request(Asker { client, sequence }: Asker, op: &Op) -> Option<Request> {
