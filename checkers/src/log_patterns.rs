@@ -1,12 +1,181 @@
-//! Logs: does a node's own log tell of a failure that no client saw?
+//! The `log-patterns` checker: searches the logs of nodes and their sidecars for crashes that no client saw.
 //!
-//! A line that holds one of the patterns is such a tale: a panic, an abort, memory misused. Jepsen's
-//! `log-file-pattern` checker does the same with one expression given by the test. Logs are not part
-//! of a history, so whoever has them hands them over.
+//! Jepsen's `log-file-pattern` checker does the same with one expression that the test supplies. Logs are not part of a
+//! history, so the caller opens them and passes them to a [`Search`].
 
-use crate::{Report, words};
+mod expected;
+mod scan;
+mod signatures;
+#[cfg(test)]
+mod tests;
 
-/// What a program writes when it fails by its own fault.
+use std::io::{self, Read};
+use std::time::Duration;
+
+use regex_lite::Regex;
+
+use self::expected::Causes;
+use self::scan::{Match, Progress};
+use crate::budget::Deadline;
+use crate::wgl::Limit;
+use crate::{Class, FaultSpan, Report, words};
+
+/// The name of the checker.
+pub const NAME: &str = "log-patterns";
+
+/// At most this many lines of each category are quoted in a report.
+const MAX_QUOTED: usize = 10;
+/// A quoted line is cut after this many characters.
+const MAX_WIDTH: usize = 200;
+
+/// One log to search.
+#[derive(Debug)]
+pub struct Log<'a, R> {
+    /// The node that the log belongs to.
+    pub node: &'a str,
+    /// The name of the log in the report, such as `n1` or `n1/sentinel.log`.
+    pub name: &'a str,
+    /// Its size in bytes.
+    pub size: u64,
+    /// Its contents, or the reason why it cannot be opened.
+    pub contents: io::Result<R>,
+}
+
+/// A search through all logs of a run. It takes time linear in their size, and constant memory.
+#[derive(Debug)]
+pub struct Search<'a> {
+    added: Vec<Regex>,
+    ignored: Vec<Regex>,
+    faults: &'a [FaultSpan],
+    deadline: Deadline,
+    tally: Tally,
+}
+
+impl<'a> Search<'a> {
+    /// Starts a search for the built-in crash signatures and the regular expressions in `add`. Lines that match one in
+    /// `ignore` do not count, nor do aborts that one of `faults` explains. The search gives up after `time`.
+    ///
+    /// # Errors
+    /// If a pattern is not a regular expression.
+    pub fn new(add: &[String], ignore: &[String], faults: &'a [FaultSpan], time: Duration) -> Result<Self, String> {
+        let compile = |patterns: &[String]| -> Result<Vec<Regex>, String> {
+            patterns.iter().map(|text| Regex::new(text).map_err(|error| format!("`{text}`: {error}"))).collect()
+        };
+        let (added, ignored) = (compile(add)?, compile(ignore)?);
+        Ok(Search { added, ignored, faults, deadline: Deadline::after(time), tally: Tally::default() })
+    }
+
+    /// Searches one log from its first byte to its last.
+    pub fn search(&mut self, log: Log<'_, impl Read>) {
+        let Search { added, ignored, faults, deadline, tally } = self;
+        let causes = Causes::on(log.node, faults);
+        let mut progress = Progress::default();
+        let found = |found: Match<'_>| {
+            let (line, message) = (found.context.line, found.context.message());
+            let quoted = || quote(log.name, found.number, &format!("{} {message}", line.trim()));
+            if ignored.iter().any(|pattern| pattern.is_match(line) || !message.is_empty() && pattern.is_match(message))
+            {
+                tally.ignored += 1;
+            } else if let Some(fault) = causes.explain(&found) {
+                tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
+            } else {
+                tally.failures.push(quoted);
+            }
+        };
+        let scanned = log.contents.and_then(|contents| scan::scan(contents, added, *deadline, &mut progress, found));
+        match scanned {
+            Ok(()) => {}
+            Err(error) if error.kind() == io::ErrorKind::TimedOut && deadline.passed() => tally.out_of_time = true,
+            Err(error) => tally.unreadable.push(|| format!("The log of {} cannot be read: {error}.", log.name)),
+        }
+        tally.logs += 1;
+        tally.lines += progress.lines;
+        tally.searched += progress.bytes;
+        tally.size += progress.bytes.max(usize::try_from(log.size).unwrap_or(usize::MAX));
+    }
+
+    /// The verdict: invalid if a line matched, otherwise unknown if any part of a log was not searched.
+    pub fn report(self) -> Report {
+        self.tally.report()
+    }
+}
+
+/// A count of lines, and the first few of them.
+#[derive(Debug, Default)]
+struct Quotes {
+    count: usize,
+    first: Vec<String>,
+}
+
+impl Quotes {
+    fn push(&mut self, quote: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.first.len() < MAX_QUOTED {
+            self.first.push(quote());
+        }
+    }
+
+    fn lines(self) -> impl Iterator<Item = String> {
+        let more = (self.count > MAX_QUOTED).then(|| format!("… and {} more", self.count - MAX_QUOTED));
+        self.first.into_iter().chain(more)
+    }
+}
+
+/// A log line with its location. Control characters are replaced, because the text ends up in terminals.
+fn quote(log: &str, number: usize, line: &str) -> String {
+    let printable = line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c });
+    format!("{log}, line {number}: {}", printable.collect::<String>())
+}
+
+/// What a search has found so far.
+#[derive(Debug, Default)]
+struct Tally {
+    logs: usize,
+    lines: usize,
+    /// Bytes searched, and bytes in all logs.
+    searched: usize,
+    size: usize,
+    failures: Quotes,
+    /// Aborts that an injected fault explains.
+    expected: Quotes,
+    ignored: usize,
+    unreadable: Quotes,
+    out_of_time: bool,
+}
+
+impl Tally {
+    fn report(self) -> Report {
+        let (failures, expected) = (self.failures.count, self.expected.count);
+        let mut problems = self.failures.lines().chain(self.unreadable.lines());
+        let mut report = match problems.next() {
+            Some(first) if failures > 0 => Report::invalid(
+                NAME,
+                format!("{} with a crash or failure: {first}", words::count(failures, "log line")),
+            ),
+            Some(first) => Report::unknown(NAME, Class::Inconclusive, first),
+            None if self.out_of_time => {
+                let summary = format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
+                let mut report = Report::unknown(NAME, Class::Inconclusive, summary);
+                report.give_up(Limit::Time);
+                report
+            }
+            None => {
+                let crash = if expected + self.ignored > 0 { "unexpected crash" } else { "known crash message" };
+                Report::valid(NAME, format!("No {crash} in {}.", words::count(self.logs, "log")))
+            }
+        };
+        report.explanation = problems.chain(self.expected.lines()).collect();
+        for (name, count) in
+            [("lines", self.lines), ("failures", failures), ("expected", expected), ("ignored", self.ignored)]
+        {
+            report.figure(name, count as f64);
+        }
+        report.cover("log bytes searched", self.searched, self.size);
+        report
+    }
+}
+
+/// A short list of crash messages for [`check`]. A [`Search`] knows many more.
 pub const FAILURES: &[&str] = &[
     "panicked at",
     "fatal runtime error",
@@ -20,85 +189,29 @@ pub const FAILURES: &[&str] = &[
     "fatal error: ",
 ];
 
-/// What a program writes when it can't have more memory: no fault of its own if it was given
-/// none.
+/// The messages among [`FAILURES`] that a program prints when it runs out of memory.
 pub const OUT_OF_MEMORY: &[&str] =
     &["memory allocation of", "java.lang.OutOfMemoryError", "fatal error: runtime: out of memory"];
 
-/// A log without the lines that hold one of the patterns; the others keep their numbers.
+/// Blanks the lines of a log that contain one of the patterns. The other lines keep their numbers.
 pub fn without(log: &str, patterns: &[&str]) -> String {
     let keep = |line: &str| !patterns.iter().any(|pattern| line.contains(pattern));
     log.split('\n').map(|line| if keep(line) { line } else { "" }).collect::<Vec<_>>().join("\n")
 }
 
-/// No more lines than this are quoted, and of each only so many characters.
-const QUOTED: usize = 10;
-const WIDTH: usize = 200;
-
-/// Judges logs, each with the name of its node. O(n) in their length.
+/// Searches logs that are in memory, each with the name of its node, for literal `patterns` only.
 pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &[&str]) -> Report {
-    const NAME: &str = "log-patterns";
-    let (mut lines, mut files, mut found) = (0u64, 0usize, 0usize);
-    let mut quoted = Vec::new();
+    let mut tally = Tally::default();
     for (node, log) in logs {
-        files += 1;
-        for (number, line) in log.lines().enumerate() {
-            lines += 1;
+        for (number, line) in (1..).zip(log.lines()) {
+            tally.lines += 1;
             if patterns.iter().any(|pattern| line.contains(pattern)) {
-                found += 1;
-                if quoted.len() < QUOTED {
-                    let line: String = line.trim().chars().take(WIDTH).collect();
-                    quoted.push(format!("{node}, line {}: {line}", number + 1));
-                }
+                tally.failures.push(|| quote(node, number, line));
             }
         }
+        tally.logs += 1;
+        tally.size += log.len();
     }
-    let mut report = if found > 0 {
-        let first = quoted[0].clone();
-        Report::invalid(NAME, format!("{} of a failure: {first}", words::count(found, "log line")))
-    } else {
-        Report::valid(
-            NAME,
-            format!("None of the known signs of a crash or of damage in {}.", words::count(files, "log")),
-        )
-    };
-    if found > QUOTED {
-        quoted.push(format!("… and {} more", found - QUOTED));
-    }
-    report.explanation = quoted.into_iter().skip(1).collect();
-    report.figure("lines", lines as f64);
-    report.figure("failures", found as f64);
-    report
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Verdict;
-
-    #[test]
-    fn a_panic_is_found_with_its_place() {
-        let log = "starting\nthread 'main' panicked at src/main.rs:1:1:\nboom\n";
-        let report = check([("n1", "all is well\n"), ("n2", log)], FAILURES);
-        assert_eq!(report.verdict, Verdict::Invalid);
-        assert!(report.summary.contains("n2, line 2: thread 'main' panicked"), "{}", report.summary);
-    }
-
-    #[test]
-    fn what_a_fault_brought_about_is_left_out() {
-        let log = "starting\nmemory allocation of 7 bytes failed\nthread 'main' panicked at src/main.rs:1:1:\n";
-        let rest = without(log, OUT_OF_MEMORY);
-        assert_eq!(rest, "starting\n\nthread 'main' panicked at src/main.rs:1:1:\n");
-        assert!(check([("n1", rest.as_str())], FAILURES).summary.contains("n1, line 3"));
-    }
-
-    #[test]
-    fn a_quiet_log_is_valid_and_many_failures_are_counted() {
-        assert_eq!(check([("n1", "an error was answered\n")], FAILURES).verdict, Verdict::Valid);
-        let many = "fatal error: x\n".repeat(25);
-        let report = check([("n1", many.as_str())], FAILURES);
-        assert_eq!(report.explanation.len(), QUOTED);
-        assert_eq!(report.explanation.last().map(String::as_str), Some("… and 15 more"));
-        assert_eq!(report.figures.get("failures"), Some(&25.0));
-    }
+    tally.searched = tally.size;
+    tally.report()
 }

@@ -46,6 +46,12 @@ const SCENARIO: &[Key] = &[
         "the workload's own",
         "What the run is judged by.",
     ),
+    (
+        "log_patterns",
+        "a map with `add` and `ignore`, each a regular expression or a list of them",
+        "",
+        "Log lines that make a run invalid besides the built-in crash messages, and lines that never do: see [checkers](checkers.md).",
+    ),
     ("limits", "a map", "", "What a run may cost, and what it must achieve."),
     ("seed", "a whole number", "a new one each time", "Fixes every choice."),
 ];

@@ -16,7 +16,7 @@ use crate::faults::Surroundings;
 use crate::fields::{Field, Fields};
 use crate::plugs::Reader;
 use crate::yaml::{map, map_of, optional, time};
-use crate::{Checker, Faults, Heal, Options, Override, Target, Workload};
+use crate::{Checker, Faults, Heal, LogPatterns, Options, Override, Target, Workload};
 
 /// What is run, and within which limits.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +38,8 @@ pub struct Scenario {
     /// What the answers are judged by; the workload's own judges unless it is said. That faults are
     /// proven, that enough succeeded and that one node led at a time is always judged besides.
     pub checkers: Option<Vec<Checker>>,
+    /// Changes to the patterns that the logs of nodes are searched for.
+    pub log_patterns: LogPatterns,
     /// What a run may cost, and what it must achieve.
     pub limits: Limits,
     /// Fixes every choice; drawn anew for each run if absent.
@@ -282,6 +284,7 @@ impl Scenario {
         let hosts = fields.get("hosts").and_then(Field::some);
         let faults = fields.get("faults");
         let checkers = fields.get("checkers").and_then(Field::some);
+        let log_patterns = fields.get("log_patterns").and_then(Field::some);
         let limits = fields.get("limits");
         let seed = fields.get("seed");
         // Before anything else: a misspelt key must not look like its own absence.
@@ -301,12 +304,13 @@ impl Scenario {
         let around = Surroundings { target: &target, workload: &workload, holding, clients, time };
         let faults = Faults::read(faults.as_ref(), &around)?;
         let checkers = checkers.map(|field| Checker::read_all(&field, plugs)).transpose()?;
+        let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
         let limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugs)?,
             None => Limits::default(),
         };
         let seed = seed.and_then(Field::some).map(|field| field.integer(0..=u64::MAX)).transpose()?;
-        Ok(Scenario { name, target, workload, clients, time, hosts, faults, checkers, limits, seed })
+        Ok(Scenario { name, target, workload, clients, time, hosts, faults, checkers, log_patterns, limits, seed })
     }
 
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
@@ -337,11 +341,13 @@ impl Scenario {
             ("hosts", optional(hosts)),
             ("faults", self.faults.write()),
             ("checkers", optional(checkers)),
+            ("log_patterns", self.log_patterns.write()),
             ("limits", self.limits.write()),
             ("seed", optional(self.seed)),
         ];
-        // Most scenarios have no say in it.
-        let value = map_of(entries.into_iter().filter(|(key, value)| *key != "hosts" || !value.is_null()));
+        // Most scenarios set neither of these keys.
+        let is_omitted = |key: &str, value: &Value| matches!(key, "hosts" | "log_patterns") && value.is_null();
+        let value = map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)));
         // Strings, numbers, lists and maps with string keys: nothing that YAML can't say.
         serde_yaml::to_string(&value).expect("a scenario can be written as YAML")
     }
