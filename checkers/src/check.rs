@@ -98,7 +98,9 @@ impl Judge for Begun {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.judge.judge(run, &Settings { initial: self.initial.clone(), ..settings.clone() })
+        // An initial state in the settings comes from the command line and overrides the scenario's.
+        let initial = if settings.initial == Initial::Usual { &self.initial } else { &settings.initial };
+        self.judge.judge(run, &Settings { initial: initial.clone(), ..settings.clone() })
     }
 }
 
@@ -190,6 +192,10 @@ impl Judge for Part {
 
     fn about(&self) -> &'static str {
         self.judge.about()
+    }
+
+    fn heeds(&self, initial: &Initial) -> bool {
+        self.judge.heeds(initial)
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {

@@ -106,7 +106,7 @@ fn captured(
         )));
     }
     let scenario = options::stored(directory)?;
-    let judged = judge::judge(directory, &scenario)?;
+    let judged = judge::check(directory, &scenario, &judge::budget_of(&scenario).into(), |_| Ok(()))?;
     let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
     let (from, to) = chosen(reports::window(&run, &judged.results.reports));
     let mut diagram = Diagram::new(scenario.node_names().into_iter().chain(scenario.client_names()).collect());

@@ -81,6 +81,7 @@ pub(crate) struct HuntArgs {
 const TIME: Duration = Duration::from_secs(60);
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
+    crate::outputs::begin(&args.reports, None);
     let asked = &args.asked;
     let scenario = options::scenario(asked, None)?;
     assemble::can_be_simulated(&scenario)?;

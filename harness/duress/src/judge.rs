@@ -1,19 +1,16 @@
 //! From a run directory to a verdict: the same way for `duress run` and `duress check`.
 
-use std::collections::BTreeSet;
-use std::io::{BufReader, Read, Seek, SeekFrom};
+use std::io::BufReader;
 
-use duress_checkers::{Budget, Results, Run, check_all, log_patterns};
-use duress_fault::Kind;
+use duress_checkers::{Budget, Judge, Results, Run, Settings, check_all};
 use duress_history::jsonl::{self, Stored};
-use duress_history::{Event, EventKind, Host};
 use duress_report::terminal;
 use duress_run::Ended;
 use duress_scenario::Scenario;
 
 use crate::exit::Failure;
 use crate::rundir::RunDir;
-use crate::{assemble, options};
+use crate::{assemble, node_logs};
 
 /// A judged run.
 pub(crate) struct Judged {
@@ -21,8 +18,6 @@ pub(crate) struct Judged {
     pub(crate) facts: Vec<terminal::Fact>,
     /// What was judged.
     pub(crate) stored: Stored,
-    /// The end of each node's log.
-    pub(crate) logs: Vec<(String, String)>,
     /// Somebody ended the run before its time.
     pub(crate) interrupted: bool,
 }
@@ -34,82 +29,52 @@ impl Judged {
     }
 }
 
-/// Judges a stored run again. `budget` may change what its scenario allows.
-pub(crate) fn again(directory: &RunDir, budget: impl FnOnce(Budget) -> Budget) -> Result<(Judged, Scenario), Failure> {
-    let scenario = options::stored(directory)?;
-    let budget = budget(budget_of(&scenario));
-    let judged = judge_within(directory, &scenario, &budget)?;
-    Ok((judged, scenario))
-}
-
-fn budget_of(scenario: &Scenario) -> Budget {
+/// The time and memory that a scenario allows for checking.
+pub(crate) fn budget_of(scenario: &Scenario) -> Budget {
     Budget { time: scenario.limits.check_time, memory_bytes: scenario.limits.check_memory_mb as usize * (1 << 20) }
 }
 
-/// Reads the history, runs the scenario's checkers, and stores the results.
+/// Checks a run that has just ended, and stores the results in its directory.
 pub(crate) fn judge(directory: &RunDir, scenario: &Scenario) -> Result<Judged, Failure> {
-    judge_within(directory, scenario, &budget_of(scenario))
+    let judged = check(directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
+    store(directory, &judged.results);
+    Ok(judged)
 }
 
-fn judge_within(directory: &RunDir, scenario: &Scenario, budget: &Budget) -> Result<Judged, Failure> {
+/// Runs the scenario's checkers on a run's history and logs, and writes nothing. `accept` sees the checkers first and
+/// can refuse them.
+pub(crate) fn check(
+    directory: &RunDir,
+    scenario: &Scenario,
+    settings: &Settings,
+    accept: impl FnOnce(&[Box<dyn Judge>]) -> Result<(), Failure>,
+) -> Result<Judged, Failure> {
     let path = directory.history();
     let failed = |e: &dyn std::fmt::Display| Failure::Infrastructure(format!("{}: {e}", path.display()));
     let file = std::fs::File::open(&path).map_err(|e| failed(&e))?;
     let stored = jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| failed(&e))?;
     let run = Run::new(&stored.events, stored.truncated).map_err(|e| failed(&e))?;
     let checkers = assemble::checkers(scenario, directory.by_hand().exists().then_some(&run));
-    let mut results = check_all(&run, &checkers, &(*budget).into());
+    accept(&checkers)?;
+    let mut reports = check_all(&run, &checkers, settings).reports;
+    // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
+    reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
     drop(run);
-    let mut logs = logs(directory);
-    let starved = starved(&stored.events);
-    for (node, log) in &mut logs {
-        if node.split(' ').next().is_some_and(|name| starved.contains(name)) {
-            *log = log_patterns::without(log, log_patterns::OUT_OF_MEMORY);
-        }
-    }
-    if !logs.is_empty() {
-        let logs = logs.iter().map(|(node, log)| (node.as_str(), log.as_str()));
-        results.reports.push(log_patterns::check(logs, log_patterns::FAILURES));
-        results = Results::of(results.reports);
-    }
-    let text = serde_json::to_string_pretty(&results).map_err(|e| failed(&e))?;
-    // The run may be somebody else's, or the disk full: the verdict is the same.
-    if let Err(e) = std::fs::write(directory.results(), text + "\n") {
+    Ok(Judged { results: Results::of(reports), facts: facts(directory), stored, interrupted: false })
+}
+
+/// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
+pub(crate) fn store(directory: &RunDir, results: &Results) {
+    let text = serde_json::to_string_pretty(results).map_err(std::io::Error::from);
+    if let Err(e) = text.and_then(|text| std::fs::write(directory.results(), text + "\n")) {
         eprintln!("duress: the results are not kept: {}: {e}", directory.results().display());
     }
-    Ok(Judged { results, facts: facts(directory), stored, logs, interrupted: false })
 }
 
-/// The nodes that were given too little memory: that they say so is no failure of theirs.
-fn starved(events: &[Event]) -> BTreeSet<Host> {
-    let faults = events.iter().filter_map(|event| match &event.kind {
-        EventKind::Fault(fault) if fault.kind == Kind::Memory.name() => Some(&fault.hosts),
-        _ => None,
-    });
-    faults.flatten().cloned().collect()
-}
-
-/// No more than this is read of the end of a node's log, in bytes.
-const LOG_BYTES: u64 = 16 << 20;
-
-/// The nodes' logs, by their names. A simulated run has none.
-fn logs(directory: &RunDir) -> Vec<(String, String)> {
-    let read = |folder: std::path::PathBuf| {
-        let mut node = folder.file_name()?.to_str()?.to_owned();
-        let mut log = std::fs::File::open(folder.join("log")).ok()?;
-        if let Some(left_out) = log.metadata().ok()?.len().checked_sub(LOG_BYTES).filter(|bytes| *bytes > 0) {
-            // What a program says last tells why it ended.
-            log.seek(SeekFrom::Start(left_out)).ok()?;
-            node.push_str(&format!(" after byte {left_out}"));
-        }
-        let mut bytes = Vec::new();
-        log.take(LOG_BYTES).read_to_end(&mut bytes).ok()?;
-        Some((node, String::from_utf8_lossy(&bytes).into_owned()))
-    };
-    let entries = std::fs::read_dir(directory.path().join("nodes")).into_iter().flatten().flatten();
-    let mut logs: Vec<_> = entries.filter_map(|entry| read(entry.path())).collect();
-    logs.sort();
-    logs
+/// The results that were stored with a run, if it has readable ones.
+pub(crate) fn stored(directory: &RunDir) -> Option<Results> {
+    let file = Some(directory.results()).filter(|file| file.is_file())?;
+    serde_json::from_slice(&std::fs::read(file).ok()?).ok()
 }
 
 /// What is known of the run besides its history; nothing, if the run was killed.

@@ -79,6 +79,7 @@
 // - `doctor` says what the machine can do; `cleanup` undoes what dead controllers left, by the
 //   undo `journal`.
 // - `reports` writes pages and what other programs read; `messages` draws those between nodes.
+// - `outputs` keeps report files from going stale; `node_logs` finds and searches the logs of a run.
 // - `init` writes scenarios to begin from; `maelstrom` makes them of that tool's options.
 // - `onlooker` follows a run and ends it when a violation shows.
 // - `keep` has clusters that stay up, and what is done with them by hand.
@@ -118,8 +119,10 @@ mod machines;
 mod maelstrom;
 mod messages;
 mod model;
+mod node_logs;
 mod onlooker;
 mod options;
+mod outputs;
 mod plugs;
 mod program;
 mod programs;
@@ -194,7 +197,11 @@ pub(crate) fn version() -> String {
 }
 
 fn run_command() -> ExitCode {
-    let cli = match command::parse() {
+    let parsed = command::parse();
+    if parsed.as_ref().is_err_and(clap::Error::use_stderr) {
+        outputs::discard_stale();
+    }
+    let cli = match parsed {
         Ok(cli) => cli,
         // Help and version are no errors; everything else is a usage error, and not clap's 2, which means
         // "unknown" here.
@@ -273,6 +280,7 @@ fn run_command() -> ExitCode {
         Command::Clients(args) => internal::clients(args),
         Command::Inside(args) => inside::inside(args),
     };
+    outputs::finish(&result);
     out::finish(result.unwrap_or_else(|failure| {
         out::failure(&failure);
         failure.code()

@@ -276,6 +276,9 @@ fn play(
     property: &Property,
     args: &ReplayArgs,
 ) -> Result<ExitCode, Failure> {
+    if args.trace {
+        return Err(Failure::Usage("--trace needs the simulator, and this replay runs on a real cluster".into()));
+    }
     run::check(backend, scenario)?;
     let mut tally = Tally::default();
     let mut runs = Vec::new();
@@ -330,7 +333,7 @@ impl Tally {
             Tally { failed, .. } if *failed == times => {
                 Err(Failure::Infrastructure("no run could be carried out".into()))
             }
-            Tally { shown: 0, other: 0, unknown: 0, .. } if !interrupted => Ok(Verdict::Valid),
+            Tally { shown: 0, other: 0, unknown: 0, failed: 0, .. } if !interrupted => Ok(Verdict::Valid),
             Tally { shown: 0, other: 0, .. } => Ok(Verdict::Unknown),
             _ => Ok(Verdict::Invalid),
         }

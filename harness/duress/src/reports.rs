@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,51 +16,39 @@ use duress_report::{logs, perfetto, terminal};
 use duress_scenario::{Faults, Scenario};
 
 use crate::args::ReportArgs;
-use crate::exit::{self, Failure};
 use crate::judge::Judged;
 use crate::rundir::RunDir;
-use crate::{assemble, options, out, program};
+use crate::{assemble, node_logs, options, out, outputs, program};
 
-/// Writes the files that were asked for, and tells the host of a CI job in its own way. The exit code is
-/// the verdict's; if all is well but a file could not be written, that of a failure.
+/// Writes the CI reports and returns the exit code of the verdict.
 pub(crate) fn tell(args: &ReportArgs, told: &[Told], verdict: Verdict, json: bool) -> ExitCode {
-    let mut written = true;
-    let mut keep = |path: &Path, text: String, append: bool| {
-        if let Err(error) = write_to(path, &text, append) {
-            written = false;
-            eprintln!("{}: can't write {}: {error}", program::name(), path.display());
-        }
-    };
-    if let Some(path) = &args.junit {
-        keep(path, ci::junit(told), false);
-    }
-    if let Some(path) = &args.sarif {
-        keep(path, format!("{:#}\n", ci::sarif(told, env!("CARGO_PKG_VERSION"))), false);
-    }
-    if let Some(path) = &args.markdown {
-        keep(path, ci::markdown(told), false);
-    }
+    outputs::exit_code(verdict, publish(args, told, json))
+}
+
+/// Writes the CI reports that were asked for, and annotations under GitHub Actions. Returns whether all were written.
+pub(crate) fn publish(args: &ReportArgs, told: &[Told], json: bool) -> bool {
+    let mut written = outputs::publish(args, told);
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
         for line in ci::annotations(told) {
             // Both streams are read for such lines; standard output may belong to a program.
             if json { eprintln!("{line}") } else { println!("{line}") }
         }
         if let Some(summary) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
-            keep(Path::new(&summary), ci::markdown(told), true);
+            let summary = Path::new(&summary);
+            written &= outputs::succeeded(summary, outputs::write(summary, &ci::markdown(told), true));
         }
     }
-    match written {
-        false if verdict == Verdict::Valid => Failure::Infrastructure(String::new()).code(),
-        _ => exit::of(verdict),
-    }
+    written
 }
 
-fn write_to(path: &Path, text: &str, append: bool) -> std::io::Result<()> {
-    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        std::fs::create_dir_all(folder)?;
+/// The counterexample and every checker's metrics, for `check --explain`.
+pub(crate) fn explanation(judged: &Judged) -> String {
+    let mut lines = story(judged);
+    for report in judged.results.reports.iter().filter(|report| !report.figures.is_empty()) {
+        lines.push(format!("{}, metrics", report.checker));
+        lines.extend(report.figures.iter().map(|(name, value)| format!("  {name:<28} {value}")));
     }
-    let mut file = File::options().create(true).write(true).append(append).truncate(!append).open(path)?;
-    file.write_all(text.as_bytes())
+    lines.join("\n") + "\n\n"
 }
 
 /// The smallest story of a run in which a promise was broken.
@@ -121,26 +109,39 @@ pub(crate) fn line_of(file: &Path) -> usize {
     lines.lines().position(|line| line.starts_with("target:")).map_or(1, |line| line + 1)
 }
 
-/// Says what came of a run. `again` is the command that asks for the same.
+/// The HTML report in a run's directory, if there is one. A full disk leaves an empty file, which does not count.
+pub(crate) fn stored_page(directory: &RunDir) -> Option<PathBuf> {
+    Some(directory.report()).filter(|page| page.metadata().is_ok_and(|page| page.is_file() && page.len() > 0))
+}
+
+/// Prints the results of a run. `again` is the command that repeats it.
 pub(crate) fn show(judged: &Judged, directory: &RunDir, scenario: &Scenario, again: &str, json: bool) {
+    show_with(judged, directory, scenario, again, json, stored_page(directory).as_deref());
+}
+
+/// Like [`show`], with the HTML report at `page`.
+pub(crate) fn show_with(
+    judged: &Judged,
+    directory: &RunDir,
+    scenario: &Scenario,
+    again: &str,
+    json: bool,
+    page: Option<&Path>,
+) {
     let caveat = caveat(judged, directory, scenario);
     if json {
-        let page = directory.report();
         let shown = serde_json::json!({
             "run": directory.path().to_string_lossy(),
             "results": judged.results,
             "caveat": caveat,
             "story": story(judged),
             "again": again,
-            "report": page.is_file().then_some(page),
+            "report": page.map(Path::to_string_lossy),
         });
         return out::json("run", Some(scenario), shown);
     }
     print!("{}", terminal::summary(&judged.results, &judged.facts, caveat.as_deref(), out::options()));
-    let page = directory.report();
-    // A full disk leaves an empty one.
-    let written = page.metadata().is_ok_and(|page| page.is_file() && page.len() > 0);
-    println!("\nthe whole story: {}", if written { &page } else { directory.path() }.display());
+    println!("\nthe whole story: {}", page.unwrap_or(directory.path()).display());
 }
 
 /// What has to be known beside the verdict. Why a run in which nothing went wrong proves little, and what proves more, if
@@ -225,9 +226,20 @@ pub(crate) fn price_of_lies(scenario: &Scenario, also: &[Kind]) -> Option<String
     Some(format!("It assumes that what was synced stays as it is. What {} does to it is its price.", disks.name()))
 }
 
-/// Writes a judged run as a page. The run is what it is without it: what goes wrong is said, no more.
+/// Writes the HTML report into the run's directory. A failure is printed and does not change the verdict.
 pub(crate) fn page(judged: &Judged, directory: &RunDir, scenario: &Scenario, again: String, diagram: String) {
-    let Some(run) = judged.run() else { return };
+    store_page(&render_page(judged, directory, scenario, again, diagram), directory);
+}
+
+/// The HTML report of a run.
+pub(crate) fn render_page(
+    judged: &Judged,
+    directory: &RunDir,
+    scenario: &Scenario,
+    again: String,
+    diagram: String,
+) -> String {
+    let Some(run) = judged.run() else { return String::new() };
     let reports = &judged.results.reports;
     let facts = scenario.target.facts();
     let stored = directory.scenario().display().to_string();
@@ -239,7 +251,8 @@ pub(crate) fn page(judged: &Judged, directory: &RunDir, scenario: &Scenario, aga
     commands.push(("judges it again", format!("{name} check {}", directory.path().display())));
     let (from, to) = window(&run, reports);
     let began = run.header.as_ref().map_or(0, |header| header.started_unix_ms);
-    let texts = judged.logs.iter().map(|(node, log)| (node.as_str(), log.as_str()));
+    let tails = node_logs::tails(directory);
+    let texts = tails.iter().map(|(node, log)| (node.as_str(), log.as_str()));
     let page = Page {
         name: &scenario.name,
         verdict: headline(judged),
@@ -259,22 +272,28 @@ pub(crate) fn page(judged: &Judged, directory: &RunDir, scenario: &Scenario, aga
         scenario: scenario.to_yaml(),
         ..Page::default()
     };
-    keep(&page, directory);
+    page.html()
 }
 
 /// Writes a page into a run's directory.
 pub(crate) fn keep(page: &Page<'_>, directory: &RunDir) {
-    if let Err(error) = std::fs::write(directory.report(), page.html()) {
+    store_page(&page.html(), directory);
+}
+
+fn store_page(html: &str, directory: &RunDir) {
+    if let Err(error) = std::fs::write(directory.report(), html) {
         eprintln!("{}: there is no report: {}: {error}", program::name(), directory.report().display());
     }
 }
 
-/// Writes every operation and fault of a run for Perfetto.
-pub(crate) fn trace(judged: &Judged, file: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::infrastructure(&format!("can't write {}", file.display()), error);
-    let Some(run) = judged.run() else { return Ok(()) };
-    let mut to = BufWriter::new(File::create(file).map_err(failed)?);
-    perfetto::write(&run, &mut to).and_then(|()| to.flush()).map_err(failed)
+/// Writes every operation and fault of a run as a Perfetto trace, if `file` is given. Returns `false` if that fails.
+pub(crate) fn trace(judged: &Judged, file: Option<&Path>) -> bool {
+    let Some((file, run)) = file.and_then(|file| Some((file, judged.run()?))) else { return true };
+    let written = File::create(file).map(BufWriter::new).and_then(|mut to| {
+        perfetto::write(&run, &mut to)?;
+        to.flush()
+    });
+    outputs::succeeded(file, written)
 }
 
 /// The verdict, and the first that was found wrong.

@@ -19,9 +19,10 @@ use duress_seed::Seed;
 use crate::args::RunArgs;
 use crate::exit::{self, Failure};
 use crate::rundir::RunDir;
-use crate::{assemble, backends, judge, onlooker, options, out, plugs, reports, signals};
+use crate::{assemble, backends, judge, onlooker, options, out, outputs, plugs, reports, signals};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
+    outputs::begin(&args.reports, args.perfetto.as_deref());
     let asked = &args.asked;
     let scenario = options::scenario(asked, args.time.as_deref())?;
     if args.stop_on_violation && onlooker::of(&scenario).is_none() {
@@ -71,11 +72,10 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
             return Err(failure);
         }
     };
-    if let Some(file) = &args.perfetto {
-        reports::trace(&judged, file)?;
-    }
+    let traced = reports::trace(&judged, args.perfetto.as_deref());
     let told = reports::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
-    Ok(reports::tell(&args.reports, &[told], judged.results.verdict, asked.json))
+    let written = reports::publish(&args.reports, &[told], asked.json);
+    Ok(outputs::exit_code(judged.results.verdict, written && traced))
 }
 
 /// The back end of a world that is no simulator.
@@ -163,6 +163,7 @@ pub(crate) fn carry_out(
         if !status.success() && !interrupted && judged.results.verdict == Verdict::Unknown {
             // That nobody was served is not the target's fault then.
             judged.results.class = Some(Class::Infrastructure);
+            judge::store(directory, &judged.results);
         }
         show(judged);
     }

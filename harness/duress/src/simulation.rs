@@ -14,10 +14,11 @@ use crate::judge::Judged;
 use crate::messages::draw;
 use crate::rundir::RunDir;
 use crate::simulated::{keep, simulator, write};
-use crate::{assemble, exit, judge, options, out, reports, signals};
+use crate::{assemble, exit, judge, options, out, outputs, reports, signals};
 
 /// Carries it out.
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
+    outputs::begin(&args.reports, args.perfetto.as_deref());
     if args.stop_on_violation {
         return Err(Failure::Usage("--stop-on-violation is for real runs: a simulated one is over in no time".into()));
     }
@@ -58,9 +59,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if !args.reports.no_report {
         reports::page(&judged, &directory, &scenario, again.clone(), messages(&judged, &case));
     }
-    if let Some(file) = &args.perfetto {
-        reports::trace(&judged, file)?;
-    }
+    let traced = reports::trace(&judged, args.perfetto.as_deref());
     reports::show(&judged, &directory, &scenario, &again, asked.json);
     if !asked.json {
         let simulated = run.stats.simulated.as_secs_f64();
@@ -70,7 +69,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         Ended::Panicked { node: None, said } => Err(Failure::Infrastructure(format!("the simulator panicked: {said}"))),
         _ => {
             let told = reports::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
-            Ok(reports::tell(&args.reports, &[told], judged.results.verdict, asked.json))
+            let written = reports::publish(&args.reports, &[told], asked.json);
+            Ok(outputs::exit_code(judged.results.verdict, written && traced))
         }
     }
 }

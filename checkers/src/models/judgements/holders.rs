@@ -65,7 +65,7 @@ impl Judge for Semaphore {
     }
 
     fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
-        COUNTED.judge(history, &Settings { permits: self.0.or(settings.permits), ..settings.clone() })
+        COUNTED.judge(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
     }
 }
 

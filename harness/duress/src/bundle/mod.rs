@@ -193,8 +193,9 @@ fn gather(from: &Path) -> Result<Gathered, Failure> {
         entries.sort();
         entries.into_iter().filter_map(|path| Some((path.file_name()?.to_str()?.to_owned(), path)))
     };
-    inside(directory.path().join("nodes"))
-        .for_each(|(node, path)| add(format!("nodes/{node}/log"), path.join("log"), LOG));
+    for log in crate::node_logs::list(&directory, []) {
+        add(format!("nodes/{}/{}", log.node, log.file), log.path, LOG);
+    }
     let mut first = None;
     for (name, path) in inside(directory.path().into()).filter(|(name, _)| name.ends_with(".repro.yaml")) {
         first = first.or(Some(read_repro(&path)?));

@@ -4,10 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use duress_checkers::models::{self, locks};
-use duress_checkers::{Class, Initial, Judge, Report, Verdict};
+use duress_checkers::{Class, Initial, Judge, Report, Settings, Verdict};
 use duress_history::Process;
 use duress_history::formats::{Function, Imported, Value};
 use duress_report::checked::Judgement;
+
+use super::applicable;
 
 /// Models of which the first that there is stands for all.
 type Kind = &'static [&'static str];
@@ -285,14 +287,30 @@ impl Guess {
         Ok(Guess { models, why: why.to_string(), silent: false })
     }
 
-    /// The same for who says what there was at first: only models that heed that.
-    pub(super) fn begun(mut self, initial: &Initial) -> Guess {
-        if self.models.iter().any(|model| model.name() == "rw-register") {
-            self.models = models::named("multi-register").into_iter().collect();
-        } else if self.models.iter().any(|model| model.heeds(initial)) {
-            self.models.retain(|model| model.heeds(initial));
+    /// Adapts the guess to what the command line says about the history: its initial state, its isolation level, or
+    /// the permits of its locks.
+    pub(super) fn given(mut self, settings: &Settings) -> Guess {
+        let Settings { initial, isolation, permits, .. } = settings;
+        if matches!(initial, Initial::Given(_)) {
+            self.replace(&["rw-register"], "multi-register");
+            if self.models.iter().any(|model| model.heeds(initial)) {
+                self.models.retain(|model| model.heeds(initial));
+            }
+        }
+        if !isolation.is_empty() && !self.models.iter().any(|model| applicable::checks_levels(*model, *isolation)) {
+            self.replace(&["multi-register", "long-fork"], "rw-register");
+        }
+        if permits.is_some() {
+            self.replace(&["mutex"], "semaphore");
         }
         self
+    }
+
+    /// Makes `by` the only model if one of `any` was guessed.
+    fn replace(&mut self, any: &[&str], by: &str) {
+        if self.models.iter().any(|model| any.contains(&model.name())) {
+            self.models = models::named(by).into_iter().collect();
+        }
     }
 
     /// One report from those of all models: what they agree on, or that it depends.

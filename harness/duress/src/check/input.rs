@@ -63,6 +63,51 @@ impl Reading {
             max_bytes: self.max_bytes,
         }
     }
+
+    /// Refuses the options that the reader of `format` does not obey.
+    fn require_obeyed(&self, name: &str, format: Format) -> Result<(), Failure> {
+        let has_fields = matches!(format, Format::Records | Format::Csv);
+        let has_maps = matches!(format, Format::Json | Format::Edn | Format::Porcupine);
+        let has_sessions = matches!(format, Format::Plume | Format::Sessions | Format::DbCop);
+        let has_own_keys = has_sessions || format == Format::JsonLines;
+        let ignored = [
+            ("--map", self.map.iter().any(|(field, _)| !(has_fields || has_maps && *field == Field::Time))),
+            ("--keys independent", has_own_keys && self.keys == Keys::Independent),
+            ("--nil-read unknown", has_sessions && self.nil_read == Some(NilRead::Unknown)),
+            ("--failed assert", has_sessions && self.failed == Some(Failed::Assert)),
+        ];
+        match ignored.iter().find(|(_, is_ignored)| *is_ignored) {
+            Some((flag, _)) => {
+                Err(Failure::Usage(format!("{name}: {flag} does not apply to the {} format", format.name())))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses the options that contradict how Duress records a run, for a check by the run's own checkers.
+    pub(super) fn require_whole_run(&self, run: &RunDir) -> Result<(), Failure> {
+        let Reading { format, nil_read, failed, keys: _, map: _, order, excerpt, max_bytes } = self;
+        let history = run.history();
+        let name = history.display().to_string();
+        self.require_obeyed(&name, Format::JsonLines)?;
+        let contradicting = [
+            ("--format", format.0.is_some_and(|format| format != Format::JsonLines)),
+            ("--nil-read unknown", *nil_read == Some(NilRead::Unknown)),
+            ("--failed assert", *failed == Some(Failed::Assert)),
+            ("--order time", *order == Some(Order::Time)),
+            ("--excerpt", *excerpt),
+        ];
+        if let Some((flag, _)) = contradicting.iter().find(|(_, contradicts)| *contradicts) {
+            return Err(Failure::Usage(format!(
+                "{flag} does not apply to a run directory, which is read as it was recorded; \
+                 leave {flag} out, or check the file {name}"
+            )));
+        }
+        if history.metadata().is_ok_and(|file| file.len() > *max_bytes) {
+            return Err(Failure::Usage(format!("{name} is longer than {max_bytes} bytes; raise --max-bytes")));
+        }
+        Ok(())
+    }
 }
 
 /// A value that was parsed from one of its names.
@@ -205,6 +250,7 @@ impl Input {
             (_, Some(Opened { name, bytes, from })) => {
                 let start = Instant::now();
                 let history = read_again(from, &reading.options()).map_err(|error| unreadable(&name, &error))?;
+                reading.require_obeyed(&name, history.format)?;
                 return Ok(ReadHistory { name, history, bytes, took: start.elapsed() });
             }
             _ => {}
@@ -232,6 +278,7 @@ impl Input {
         let Opened { name, bytes, from } = self.open()?;
         let start = Instant::now();
         let history = read_from(from, &reading.options()).map_err(|error| unreadable(&name, &error))?;
+        reading.require_obeyed(&name, history.format)?;
         Ok(ReadHistory { name, history, bytes, took: start.elapsed() })
     }
 

@@ -83,6 +83,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         found = found.or(Some((judge, verdict)));
     }
     let (judge, verdict) = found.ok_or_else(|| Failure::Usage("there is nothing to judge; --model says how".into()))?;
+    let verdict = super::history::unfinished(&read.history).map_or(verdict, |report| verdict.merge(report.verdict));
     let mut work = Reduction::new(judge, &read.history, args.time);
     let told = |result: serde_json::Value| {
         let mut told =

@@ -165,7 +165,7 @@ impl Kept {
 
     /// How it was judged, if it was: also a run that was not carried out is.
     pub(crate) fn results(&self) -> Option<Results> {
-        serde_json::from_slice(&std::fs::read(self.run().ok()?.results()).ok()?).ok()
+        crate::judge::stored(&self.run().ok()?)
     }
 
     /// What became of it, if it is not up.

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use duress_checkers::{Class, Report, Results, Verdict};
+use duress_checkers::{Class, Coverage, Report, Results, Verdict, log_patterns};
 use duress_local::Identity;
 use duress_report::terminal;
 use duress_scenario::{Faults, Scenario};
@@ -37,8 +37,8 @@ happens is recorded, and judged when it goes down.";
 
 /// No cluster is kept for longer.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
-/// A cluster may take so long to heal, to answer a last time and to be judged.
-const ENDING: Duration = Duration::from_secs(120);
+/// The time that a cluster has to shut down, on top of what the limits of its scenario allow.
+const SHUTDOWN_MARGIN: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
@@ -223,16 +223,29 @@ fn record(directory: &RunDir) -> String {
     format!("{} record {}", program::name(), directory.path().display())
 }
 
-/// The exit code of its end. Who takes down a cluster of which little was asked has done nothing wrong; who did harm that
-/// wasn't proven knows nothing, nor one whose judge gave up or failed.
+/// The exit code of a cluster's shutdown. It is that of the verdict, except that a cluster may be taken down with too
+/// few operations for a verdict. Anything that should have been examined and was not makes the code unknown.
 fn ending(results: &Results) -> ExitCode {
-    let unproven = |report: &Report| report.figures.get("unproven").is_some_and(|faults| *faults > 0.0);
-    let in_doubt =
-        |report: &Report| unproven(report) || report.gave_up() || report.class == Some(Class::Infrastructure);
+    let is_merely_idle = |report: &Report| match report.checker.as_str() {
+        "stats" => report.class != Some(Class::Infrastructure),
+        "complete" | "faults-proven" | log_patterns::NAME => false,
+        _ => {
+            let examined_all = report.coverage().iter().all(Coverage::is_complete);
+            report.class == Some(Class::Inconclusive) && examined_all && !report.gave_up() && !report.is_unfit()
+        }
+    };
+    let mut unknown = results.reports.iter().filter(|report| report.verdict == Verdict::Unknown);
     match results.verdict {
-        Verdict::Unknown if !results.reports.iter().any(in_doubt) => ExitCode::SUCCESS,
+        Verdict::Unknown if unknown.all(is_merely_idle) => ExitCode::SUCCESS,
         verdict => exit::of(verdict),
     }
+}
+
+/// How long a cluster may take to recover, to be read back and to be checked.
+fn shutdown_timeout(kept: &Kept) -> Duration {
+    let limits = kept.run().and_then(|run| options::stored(&run)).map(|scenario| scenario.limits).unwrap_or_default();
+    // The history and the logs have a checking budget each.
+    SHUTDOWN_MARGIN + (limits.recovery + limits.check_time) * 2
 }
 
 #[derive(Debug, Args)]
@@ -264,8 +277,9 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
         let was_up = kept.is_up();
         if was_up {
             kept.want::<()>(&Wanted::End)?;
-            if !kept.gone(ENDING) {
-                return Err(Failure::Infrastructure(format!("{} is still there after {ENDING:?}", kept.name)));
+            let timeout = shutdown_timeout(&kept);
+            if !kept.gone(timeout) {
+                return Err(Failure::Infrastructure(format!("{} is still there after {timeout:?}", kept.name)));
             }
         }
         let results = if was_up && kept.came_to_its_end() {
@@ -282,7 +296,10 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
         }
         ended.push((kept, results));
     }
-    let object = |(kept, results): &(Kept, Option<Results>)| json!({ "name": kept.name, "run": kept.directory.to_string_lossy(), "verdict": results.as_ref().map(|results| results.verdict) });
+    let object = |(kept, results): &(Kept, Option<Results>)| {
+        let verdict = results.as_ref().map(|results| results.verdict);
+        json!({ "name": kept.name, "run": kept.directory.to_string_lossy(), "verdict": verdict, "results": results })
+    };
     args.form.tell("down", json!({ "clusters": ended.iter().map(object).collect::<Vec<_>>() }), || {
         for (kept, results) in &ended {
             if let Some(results) = results {
@@ -356,18 +373,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_that_little_was_asked_is_no_reason_for_doubt() {
-        let ends = |class, figure: Option<&str>| {
-            let mut report = Report::unknown("judge", class, "Nobody knows.");
-            if let Some(figure) = figure {
-                report.figure(figure, 1.0);
-            }
-            ending(&Results::of(vec![report]))
+    fn only_an_idle_cluster_exits_with_zero_when_unknown() {
+        let unknown = |checker, class| Report::unknown(checker, class, "Unknown.");
+        let with = |change: fn(&mut Report)| {
+            let mut report = unknown("linearizable", Class::Inconclusive);
+            change(&mut report);
+            report
         };
-        let unknown = exit::of(Verdict::Unknown);
-        assert_eq!(ends(Class::Inconclusive, None), ExitCode::SUCCESS);
-        assert_eq!(ends(Class::Inconclusive, Some("unproven")), unknown);
-        assert_eq!(ends(Class::Inconclusive, Some(Report::GIVEN_UP)), unknown);
-        assert_eq!(ends(Class::Infrastructure, None), unknown);
+        for (report, is_idle) in [
+            (unknown("stats", Class::Unavailable), true),
+            (unknown("linearizable", Class::Inconclusive), true),
+            (unknown("linearizable", Class::Infrastructure), false),
+            (unknown("faults-proven", Class::Inconclusive), false),
+            (unknown("complete", Class::Unavailable), false),
+            (unknown("log-patterns", Class::Inconclusive), false),
+            (with(|report| report.figure(Report::GIVEN_UP, 1.0)), false),
+            (with(|report| report.cover("keys read back", 1, 2)), false),
+        ] {
+            let expected = if is_idle { ExitCode::SUCCESS } else { exit::of(Verdict::Unknown) };
+            assert_eq!(ending(&Results::of(vec![report.clone()])), expected, "{report:?}");
+        }
     }
 }

@@ -85,6 +85,10 @@ fn run(entry: &Entry, out: &Path, running: &Running) -> Said {
         command.args(value.into_iter().flat_map(|value| [flag, value]));
     }
     command.args(entry.set.iter().flat_map(|one| ["--set", one]));
+    // A hunt's `--time` is the length of the whole hunt; the entry's `time` is that of each run.
+    if let (Some(_), Some(time)) = (&entry.hunt, &entry.time) {
+        command.args(["--set", &format!("time={time}")]);
+    }
     // What is annotated is the suite's result, not that of each run.
     command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     match output(&mut command, running) {
@@ -201,7 +205,7 @@ fn expected(
 }
 
 /// `2027-01-31`.
-fn today() -> String {
+pub(super) fn today() -> String {
     humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string().chars().take(10).collect()
 }
 

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_yaml::Value;
 
 use crate::exit::Failure;
-use crate::{assemble, options, plugs};
+use crate::{assemble, backends, options, plugs};
 
 /// No suite has more entries.
 const MOST: usize = 10_000;
@@ -40,20 +40,24 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Whether it can be run, and what is expected of it can come of it: better now than in an hour.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
+    /// a suite reports that before it starts.
+    pub(super) fn resolve(&self) -> Result<Scenario, Failure> {
         let wrong = |what: String| Failure::Usage(format!("{}: {what}", self.name));
+        if let (Some(_), Some(world)) = (&self.hunt, self.world.as_deref().filter(|world| *world != backends::SIM)) {
+            return Err(wrong(format!("a hunt runs in the simulator, not in `world: {world}`; remove one of the two")));
+        }
         let time = self.time.iter().map(|time| format!("time={time}"));
         let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
         let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| wrong(e.to_string()))?;
         let (bytes, name) = (options::read(&self.scenario)?, self.scenario.display().to_string());
         let scenario =
             Scenario::parse_bytes(&bytes, &name, &changes, &plugs::all()).map_err(|e| wrong(e.to_string()))?;
-        let Expect::Invalid(Some(judge)) = &self.expect else { return Ok(()) };
+        let Expect::Invalid(Some(judge)) = &self.expect else { return Ok(scenario) };
         let judges = assemble::checkers(&scenario, None);
         let judges: Vec<&str> = judges.iter().map(|judge| judge.name()).chain(OTHERS).collect();
         match judges.contains(&&**judge) {
-            true => Ok(()),
+            true => Ok(scenario),
             false => Err(wrong(format!("no judge of it is called {judge}; there are {}", judges.join(", ")))),
         }
     }

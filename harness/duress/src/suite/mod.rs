@@ -6,10 +6,9 @@
 mod bisect;
 mod entry;
 mod file;
+mod fingerprint;
+mod resume;
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -25,11 +24,13 @@ use serde_json::json;
 
 use self::entry::{Done, Running, carry_out};
 use self::file::{Entry, Partition, Suite};
+use self::fingerprint::Fingerprinter;
+use self::resume::{Journal, Previous};
 use crate::args::ReportArgs;
 use crate::check::input::size;
 use crate::exit::Failure;
 use crate::rundir::RunDir;
-use crate::{options, out, reports, signals};
+use crate::{options, out, outputs, reports, signals};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -70,7 +71,7 @@ pub(crate) struct SuiteArgs {
     /// Only one part of the entries, such as hash:2/5, the second of five
     #[arg(long, value_name = "PART")]
     partition: Option<Partition>,
-    /// Leave out what the last suite of this name has done
+    /// Reuse the last results of entries whose scenario, files, expectation and Duress binary are unchanged
     #[arg(long)]
     resume: bool,
     /// Where runs are kept
@@ -91,21 +92,29 @@ pub(crate) struct SuiteArgs {
 }
 
 pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
+    outputs::begin(&args.reports, None);
     let mut suite = file::read(&args.file)?;
     if let Some([good, bad]) = args.bisect.as_deref() {
         return bisect::bisect(args, &suite, good, bad);
     }
-    suite.entries.iter().try_for_each(file::Entry::check)?;
     let time = args.time.as_ref().map(|text| options::duration("--time", text)).transpose()?;
-    if let Some(part) = args.partition {
-        suite.entries.retain(|entry| part.has(&entry.name));
+    let is_selected = |entry: &Entry| args.partition.is_none_or(|part| part.has(&entry.name));
+    let mut fingerprinter = Fingerprinter::new(&args.out);
+    let mut fingerprints = Vec::new();
+    for entry in &suite.entries {
+        let scenario = entry.resolve()?;
+        if is_selected(entry) {
+            fingerprints.push(fingerprinter.of(entry, &scenario));
+        }
     }
+    suite.entries.retain(is_selected);
     let folder = format!("{}-suite", suite.name);
     let failed = |e| Failure::infrastructure(&format!("can't make a directory in {}", args.out.display()), e);
-    let known = if args.resume { known(&args.out.join(&folder).join("latest")) } else { BTreeMap::new() };
+    let previous =
+        if args.resume { Previous::read(&args.out.join(&folder).join("latest")) } else { Previous::default() };
+    let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
     let directory = RunDir::create(&args.out, &folder)?;
-    let journal = directory.path().join("suite.jsonl");
-    let journal = File::options().create(true).append(true).open(&journal).map_err(failed)?;
+    let journal = Journal::create(directory.path()).map_err(failed)?;
     let stop = Arc::new(AtomicBool::new(false));
     let running: Arc<Running> = Arc::default();
     stop_on_signal(&stop, &running)?;
@@ -116,18 +125,18 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         running: &running,
         began: Instant::now(),
         time,
-        journal: Mutex::new(journal),
+        journal,
+        fingerprints: &fingerprints,
     };
     if !args.json {
-        println!(
-            "{}: {} scenarios, {} done before; kept in {}\n",
-            suite.name,
-            suite.entries.len(),
-            known.len(),
-            directory.path().display()
-        );
+        let (name, count, kept_in) = (&suite.name, suite.entries.len(), directory.path().display());
+        println!("{name}: {count} scenarios, {} done before; kept in {kept_in}", reused.iter().flatten().count());
+        if !outdated.is_empty() {
+            println!("run again because their inputs may have changed: {}", outdated.join(", "));
+        }
+        println!();
     }
-    let done = work.all(known);
+    let done = work.all(reused);
     let verdict = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
     let class = done.iter().filter(|done| done.verdict == verdict).filter_map(|done| done.class).max();
     if !args.reports.no_report {
@@ -169,13 +178,6 @@ fn end(running: &Running) {
     }
 }
 
-/// What the last suite has done; what was unknown then is done again.
-fn known(directory: &Path) -> BTreeMap<String, Done> {
-    let text = std::fs::read_to_string(directory.join("suite.jsonl")).unwrap_or_default();
-    let done = text.lines().filter_map(|line| serde_json::from_str::<Done>(line).ok());
-    done.filter(|done| done.verdict != Verdict::Unknown).map(|done| (done.name.clone(), done)).collect()
-}
-
 /// Entries on their way.
 struct Work<'a> {
     args: &'a SuiteArgs,
@@ -184,17 +186,23 @@ struct Work<'a> {
     running: &'a Running,
     began: Instant,
     time: Option<Duration>,
-    journal: Mutex<File>,
+    journal: Journal,
+    /// The fingerprint of each entry, in the suite's order.
+    fingerprints: &'a [Option<String>],
 }
 
 impl Work<'_> {
-    /// Carries out all that are not known, in the suite's order.
-    fn all(&self, known: BTreeMap<String, Done>) -> Vec<Done> {
+    /// Runs, in the suite's order, every entry that has no result in `reused`.
+    fn all(&self, reused: Vec<Option<Done>>) -> Vec<Done> {
+        // Reused results are recorded first, so that they survive if this suite is killed as well.
+        for (at, done) in reused.iter().enumerate() {
+            done.iter().for_each(|done| self.note(at, done));
+        }
         let entries = &self.suite.entries;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let jobs = self.args.jobs.map_or(cores.div_ceil(2), usize::from).min(entries.len().max(1));
         let next = AtomicUsize::new(0);
-        let done: Vec<Mutex<Option<Done>>> = entries.iter().map(|_| Mutex::new(None)).collect();
+        let done: Vec<Mutex<Option<Done>>> = reused.iter().cloned().map(Mutex::new).collect();
         let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..jobs)
@@ -203,8 +211,11 @@ impl Work<'_> {
                         loop {
                             let at = next.fetch_add(1, Ordering::SeqCst);
                             let Some(entry) = entries.get(at) else { break };
-                            let result = known.get(&entry.name).cloned().unwrap_or_else(|| self.one(entry));
-                            self.note(&result);
+                            if reused[at].is_some() {
+                                continue;
+                            }
+                            let result = self.one(entry);
+                            self.note(at, &result);
                             *done[at].lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
                         }
                     })
@@ -255,11 +266,9 @@ impl Work<'_> {
         carry_out(entry, &self.args.out, self.suite.retries, self.running, &stop)
     }
 
-    /// Says what came of an entry, and writes it down.
-    fn note(&self, done: &Done) {
-        let mut journal = self.journal.lock().unwrap_or_else(PoisonError::into_inner);
-        let line = serde_json::to_string(done).unwrap_or_default();
-        if let Err(error) = writeln!(journal, "{line}") {
+    /// Records and prints the result of the entry at index `at`.
+    fn note(&self, at: usize, done: &Done) {
+        if let Err(error) = self.journal.append(done, self.fingerprints[at].as_deref()) {
             eprintln!("what came of {} is not kept: {error}", done.name);
         }
         if !self.args.json {

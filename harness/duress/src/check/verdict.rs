@@ -1,0 +1,115 @@
+//! The one path from the inputs of `duress check` to its results.
+//!
+//! [`check`] sees only [`Options`], so no output option can change a verdict. It writes no file and prints nothing.
+
+use std::time::Duration;
+
+use clap::Args;
+use duress_checkers::transactions::{Level, Levels};
+use duress_checkers::{Budget, Initial, Judge, Settings};
+use duress_scenario::Scenario;
+
+use super::history::{self, CheckedHistory};
+use super::input::{self, Input, Reading};
+use super::{applicable, level, model};
+use crate::exit::Failure;
+use crate::judge::{self, Judged};
+use crate::options;
+use crate::rundir::RunDir;
+
+/// The budget for a history that has no scenario.
+const DEFAULT_BUDGET: Budget = Budget { time: Duration::from_secs(60), memory_bytes: 1 << 30 };
+
+// Every option that can affect the results.
+#[derive(Debug, Args)]
+pub(super) struct Options {
+    /// Check against these models [default: the checkers of a run directory's scenario; for a history, guessed
+    /// from the operations]
+    #[arg(long, value_name = "MODEL", value_delimiter = ',')]
+    model: Vec<String>,
+    #[command(flatten)]
+    pub(super) reading: Reading,
+    /// How long judging may take [default: 60s, or what the run's scenario says]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    budget_time: Option<Duration>,
+    /// How much memory searches may use, such as 512MiB [default: 1GiB, or what the scenario says]
+    #[arg(long, value_name = "SIZE", value_parser = input::size)]
+    budget_memory: Option<u64>,
+    /// Confirm the results of linearizability and isolation checks with an independent verifier
+    #[arg(long)]
+    certify: bool,
+    /// How many permits the semaphore has, for --model semaphore
+    #[arg(long, value_name = "N")]
+    permits: Option<u64>,
+    /// What was there at first: a value such as 0 or '[1 2]', key by key as x=0,y=0 or '{x 0, y 0}', or
+    /// any if nobody knows [default: as the model says, such as nil; any for an excerpt]
+    #[arg(long, value_name = "VALUE", value_parser = |text: &str| text.parse::<Initial>(), allow_negative_numbers = true)]
+    initial: Option<Initial>,
+    /// Which isolation transactions must keep, for --model list-append and rw-register, such as
+    /// snapshot-isolation or read-committed; several may be given [default: strict-serializable]
+    #[arg(long, alias = "consistency-models", value_name = "LEVEL", value_delimiter = ',', value_parser = level)]
+    level: Vec<Level>,
+}
+
+impl Options {
+    /// Whether these options check a run directory exactly as its scenario says.
+    pub(super) fn follow_scenario(&self) -> bool {
+        let Options { model, reading: _, budget_time, budget_memory, certify, permits, initial, level } = self;
+        let same_budget = budget_time.is_none() && budget_memory.is_none();
+        same_budget && model.is_empty() && !certify && permits.is_none() && initial.is_none() && level.is_empty()
+    }
+
+    fn settings(&self, default: Budget) -> Settings {
+        let memory_bytes = self.budget_memory.map_or(default.memory_bytes, |bytes| bytes as usize);
+        // The state before an excerpt is unknown.
+        let initial = if self.reading.excerpt { Initial::Any } else { Initial::Usual };
+        Settings {
+            budget: Budget { time: self.budget_time.unwrap_or(default.time), memory_bytes },
+            certify: self.certify,
+            permits: self.permits,
+            initial: self.initial.clone().unwrap_or(initial),
+            isolation: self.level.iter().fold(Levels::default(), |all, level| all.or(Levels::of(*level))),
+        }
+    }
+}
+
+/// The results of a check, with the input that reports need to explain them.
+pub(super) enum Outcome {
+    /// A run directory, checked by the checkers of its scenario.
+    Run(Box<CheckedRun>),
+    /// A history, checked against models.
+    History(Box<CheckedHistory>),
+}
+
+/// A stored run and the results of checking it.
+pub(super) struct CheckedRun {
+    pub(super) directory: RunDir,
+    pub(super) scenario: Scenario,
+    pub(super) judged: Judged,
+}
+
+/// Checks the inputs. Every option is either obeyed or refused with a usage error.
+pub(super) fn check(inputs: &[Input], options: &Options) -> Result<Outcome, Failure> {
+    let chosen: Vec<&dyn Judge> = options.model.iter().map(|name| model(name)).collect::<Result<_, _>>()?;
+    Ok(match inputs {
+        [Input::Run(directory)] if chosen.is_empty() => Outcome::Run(Box::new(check_run(directory, options)?)),
+        _ => {
+            let settings = options.settings(DEFAULT_BUDGET);
+            Outcome::History(Box::new(history::check(inputs, &options.reading, &chosen, &settings)?))
+        }
+    })
+}
+
+fn check_run(directory: &RunDir, options: &Options) -> Result<CheckedRun, Failure> {
+    options.reading.require_whole_run(directory)?;
+    let scenario = options::stored(directory)?;
+    let settings = options.settings(judge::budget_of(&scenario));
+    let judged = judge::check(directory, &scenario, &settings, |checkers| {
+        let checkers: Vec<&dyn Judge> = checkers.iter().map(Box::as_ref).collect();
+        if options.initial.is_some() && !checkers.iter().any(|checker| checker.heeds(&settings.initial)) {
+            return Err(applicable::refusal("--initial", "models that can start from that state", &checkers));
+        }
+        applicable::require_obeyed(&checkers, &settings)
+    })?;
+    Ok(CheckedRun { directory: directory.clone(), scenario, judged })
+}
