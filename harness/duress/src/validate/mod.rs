@@ -111,6 +111,7 @@ const PROOF: Duration = Duration::from_secs(4);
 const TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
 pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
+    crate::outputs::begin(&args.reports, None);
     if let Some(file) = &args.asked.scenario {
         let text = options::read(file)?;
         if let Some(judged) =
