@@ -1,12 +1,14 @@
 //! Containers of Docker, or of whoever has the same commands.
 
-use std::io::{self, Write};
+mod services;
+
 use std::process::Command;
 use std::sync::Mutex;
 
-use duress_backend::{Family, HostSpec, Image, Places};
+use duress_backend::{Family, HostSpec, Places};
 use duress_local::{Identity, Life};
 
+use self::services::Reference;
 use crate::broker::Wanted;
 use crate::program::{Carried, PROGRAM};
 use crate::stream::lock;
@@ -54,18 +56,7 @@ impl World for Docker {
         let answers = printed(Command::new(&engine).args(["version", "--format", "{{.Server.Version}}"]));
         answers
             .map_err(|why| format!("the engine doesn't answer ({why}); start it, or say where it is by DOCKER_HOST"))?;
-        let mut built: Vec<&str> = Vec::new();
-        for Image { image, build, .. } in places.images.iter().filter(|image| !image.build.is_empty()) {
-            if built.contains(&&**image) {
-                continue;
-            }
-            // It may take long, and this is the only time that anybody waits for it.
-            let _ = writeln!(io::stderr(), "building the image {image}");
-            printed(Command::new(&engine).args(["build", "--quiet", "--tag", image]).args(build))
-                .map_err(|why| format!("the image {image} can't be built: {why}"))?;
-            built.push(image);
-        }
-        Ok(())
+        services::provide_images(&engine, &places.images)
     }
 
     fn takes(&self, family: Family) -> &'static str {
@@ -77,16 +68,21 @@ impl World for Docker {
     }
 
     fn place(&self, _: usize, host: &str, places: &Places) -> Option<String> {
-        let own = places.images.iter().find(|image| image.host == host).map(|image| image.image.clone());
+        let own = places.images.iter().find(|image| image.host == host).map(services::place);
         own.or_else(|| places.image.clone())
     }
 
     fn command(&self, wanted: &Wanted) -> Result<Command, String> {
         let engine = engine();
-        let image = image(&engine, wanted.place.as_deref())?;
+        let reference = wanted.place.as_deref().map(Reference::parse).transpose()?;
+        let image = image(&engine, reference.as_ref().map(|reference| reference.image))?;
         let controller = Identity::own().map_err(|e| e.to_string())?;
+        let project = reference.as_ref().and_then(|reference| reference.project);
         let mut command = Command::new(&engine);
-        command.args(["run", "--rm", "--interactive", "--network", "none", "--hostname", &wanted.host]);
+        command.arg(if project.is_some() { "create" } else { "run" });
+        command.args(["--rm", "--interactive", "--network", "none", "--hostname", &wanted.host]);
+        // `hosts.memory_mb` and `hosts.cpus` come later and take precedence.
+        command.args(reference.iter().flat_map(|reference| &reference.flags));
         command.arg("--label").arg(format!("{LABEL}={controller}"));
         // The agent makes namespaces and disks of its own in there, which needs no privilege outside them but that
         // nobody forbids it.
@@ -107,8 +103,13 @@ impl World for Docker {
                 printed(Command::new(&engine).args(["image", "inspect", "--format", "{{json .Config}}", &image]));
             command.arg("--env").arg(format!("{STARTS}={}", starts?));
         }
-        command.args([&image, "agent"]);
-        Ok(command)
+        match project {
+            Some(project) => services::create(&engine, project, command, &[&image, "agent"]),
+            None => {
+                command.args([&image, "agent"]);
+                Ok(command)
+            }
+        }
     }
 }
 
@@ -181,7 +182,7 @@ impl Leftover {
     /// # Errors
     /// What the engine says against that.
     pub fn remove(&self) -> Result<(), String> {
-        printed(Command::new(engine()).args(["rm", "--force", &self.container])).map(|_| ())
+        printed(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container])).map(|_| ())
     }
 }
 

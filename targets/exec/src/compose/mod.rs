@@ -1,108 +1,58 @@
-//! A Compose file as a target: its services are nodes, each in its image, on the network and disks that faults hit.
+//! A Compose file as a target: each container is a node, on the network and disks that faults apply to.
+//!
+//! 1. [`load`] resolves the files into one document when the scenario is read. Stored runs keep that document.
+//! 2. [`model`] reads its services, and [`layout`] assigns them to nodes.
+//! 3. [`storage`] and [`names`] plan a node's mounts and host names.
+//! 4. [`container`] runs inside each container, where it starts the service and watches its readiness.
+//! 5. [`exits`] decides whether a process that exited has completed, is restarted, or has failed.
 
-mod contained;
-mod file;
+mod container;
+mod exits;
+mod field;
+mod layout;
+mod load;
+mod model;
+mod names;
+mod resolve;
+mod storage;
+#[cfg(test)]
+mod tests;
+mod words;
+mod yaml;
 
-use std::fs;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::Duration;
 
 use duress_history::Host;
 use duress_kit::{AsPrograms, Hosts, Image, Kit, Place, Program};
-use duress_plug::{Facts, Group, Opt, Opts, Problem, Target, Value};
+use duress_plug::{Facts, Opt, Opts, Problem, Target};
 use nix::sys::signal::Signal;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
 use crate::attendant::Attendant;
-use crate::fill::{Around, SERVING};
+use crate::fill::Around;
 use crate::kit::{Exec, facts};
 use crate::options::COMPOSED;
-use crate::plan::{self, Filled, Look};
-use contained::Contained;
-use file::{Build, Service, Volume};
+use crate::plan;
+use container::{Launch, Readiness, Routes, Watch};
+use layout::{Layout, Lifetime};
+
+/// How long the workload waits for a service that may be a job, unless it exits or opens a port sooner.
+const JOB_GRACE: Duration = Duration::from_secs(10);
+/// Compose's default `stop_grace_period`.
+const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The services of a Compose file.
 pub(crate) struct Compose;
 
-/// Which node is what.
-struct Layout {
-    services: Vec<Service>,
-    /// The service of each node, by its place among them.
-    nodes: Vec<usize>,
-    groups: Vec<Group>,
-    /// What was said, with the port at which clients ask.
-    options: Opts,
-}
-
-/// No target has more nodes.
-const MOST: usize = 32;
-
-impl Layout {
-    fn of(options: &Opts) -> Filled<Layout> {
-        let Some(text) = options.maybe_text("file") else {
-            let problem = Problem::new(&["file"], "a compose target needs `file`: the Compose file");
-            return Err(problem.suggest("write it like `file: compose.yaml`"));
-        };
-        let wrong = |what: String| Problem::new(&["file"], format!("target.file: {what}"));
-        let services = file::services(text).map_err(wrong)?;
-        let place = |name: &str| services.iter().position(|service| service.name == name);
-        let names = options.words("asks").iter().enumerate();
-        let mut asked: Vec<usize> = names
-            .map(|(at, name)| {
-                let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
-                let problem = || Problem::at(format!("asks.{at}"), format!("there is no service {name:?}"));
-                place(name).ok_or_else(|| problem().suggest(format!("there are {}", names.join(", "))))
-            })
-            .collect::<Result<_, _>>()?;
-        if asked.is_empty() {
-            asked = (0..services.len()).filter(|at| !services[*at].published.is_empty()).collect();
-        }
-        let Some(first) = asked.first() else {
-            let problem = Problem::new(&["asks"], "no service publishes a port, so nobody knows whom clients ask");
-            return Err(problem.suggest("name those services, as in `asks: [web]`"));
-        };
-        let mut options = options.clone();
-        if options.maybe_integer("port").is_none()
-            && let Some(port) = services[*first].published.iter().chain(&services[*first].exposed).next()
-        {
-            options.set("port", Value::Integer((*port).into()))?;
-        }
-        let others = (0..services.len()).filter(|at| !asked.contains(at));
-        let mut groups: Vec<(Group, Vec<usize>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
-        for at in asked.iter().copied().chain(others) {
-            let name = if asked.contains(&at) { SERVING.into() } else { group_name(&services[at].name) };
-            let known = groups.iter_mut().position(|(group, _)| group.prefix == name);
-            let known = known.unwrap_or_else(|| {
-                let name = smol_str::SmolStr::from(name);
-                let group = Group { name: name.clone(), prefix: name, count: 0, serves: false, option: None };
-                groups.push((group, Vec::new()));
-                groups.len() - 1
-            });
-            let (group, nodes) = &mut groups[known];
-            group.count = group.count.saturating_add(services[at].replicas);
-            nodes.extend(std::iter::repeat_n(at, services[at].replicas.into()));
-        }
-        let (groups, nodes): (Vec<_>, Vec<_>) = groups.into_iter().filter(|(group, _)| group.count > 0).unzip();
-        let nodes = nodes.concat();
-        match nodes.len() {
-            0 => Err(wrong("it has no services".into())),
-            1..=MOST => Ok(Layout { services, nodes, groups, options }),
-            many => Err(wrong(format!("{many} containers are more than there can be, which is {MOST}"))),
-        }
-    }
-
-    fn service(&self, node: usize) -> &Service {
-        &self.services[self.nodes[node]]
-    }
-}
-
-/// What a service is called that clients don't ask: the letters of its name, so that `proxy1` and `proxy2` are two of a
-/// group.
-fn group_name(service: &str) -> String {
-    let letters: String = service.chars().filter(char::is_ascii_alphabetic).take(12).collect();
-    let name = letters.to_ascii_lowercase();
-    // Short names are those of servers and clients.
-    if name.len() < 2 { format!("service{name}") } else { name }
+/// The configuration of a client host.
+#[derive(Serialize, Deserialize)]
+struct ClientHost {
+    routes: Routes,
+    clients: Json,
 }
 
 impl Target for Compose {
@@ -111,7 +61,7 @@ impl Target for Compose {
     }
 
     fn about(&self) -> &'static str {
-        "the services of a Compose file, in their images (docs/worlds.md)"
+        "the services of a Compose file, in their images (docs/compose.md)"
     }
 
     fn family(&self) -> &'static str {
@@ -120,6 +70,13 @@ impl Target for Compose {
 
     fn options(&self) -> &'static [Opt] {
         COMPOSED
+    }
+
+    fn resolve(&self, options: &mut Opts, base: &Path) -> Result<(), Problem> {
+        // A variable that is not UTF-8 can't be part of a Compose file.
+        let utf8 =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        resolve::resolve(options, base, utf8.collect())
     }
 
     fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
@@ -140,69 +97,72 @@ impl Kit for Compose {
 
 impl AsPrograms for Compose {
     fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
-        let layout = Layout::of(options).map_err(|problem| problem.message)?;
-        let service = layout.service(place.node);
-        let folder = place.data.parent().unwrap_or(place.data);
-        let (mut volumes, mut files) = (Vec::new(), Vec::new());
-        for (volume, to) in &service.volumes {
-            match volume {
-                Volume::Disk(name) => volumes.push((name.clone(), to.clone())),
-                Volume::File(path) => {
-                    files.push((copied(options.text("here"), path, folder, files.len())?, to.clone()))
-                }
-            }
-        }
-        let contained = Contained {
-            entrypoint: service.entrypoint.clone(),
-            command: service.command.clone(),
-            user: service.user.clone(),
-            directory: service.directory.clone(),
+        let layout = Layout::runnable(options)?;
+        let (node, service) = (&layout.nodes[place.node], layout.service(place.node));
+        let directory = place.data.parent().unwrap_or(place.data);
+        let hosts = names::advertised(&layout, place.hosts.nodes);
+        let generated = names::files(&layout, &hosts, place.node);
+        let (stage, incarnation) = exits::next_start(directory)?;
+        let launch = Launch {
+            node: node.name.to_string(),
+            incarnation,
+            stage,
+            dependencies: layout.dependencies(place.node),
+            hostname: names::hostname(&layout, place.node),
+            domain: service.network.domain.clone(),
+            routes: names::routes(&layout, place.hosts.nodes, Some(place.node)),
             disk: place.data.into(),
-            volumes,
-            files,
+            mounts: storage::prepare(&layout, place.node, &generated, place.data)?,
+            process: service.process.clone(),
+            healthcheck: service.healthcheck.clone(),
+            health_required: layout.health_required(place.node),
         };
-        let port = service.published.iter().chain(&service.exposed).next().copied();
-        let ready = service.healthy.clone().map(Look::Command).or(port.map(Look::Tcp));
-        let role = role(&layout, place.hosts.nodes, place.node).map_err(|problem| problem.message)?;
-        let attendant = Attendant::of(place, ready, Vec::new(), role);
-        let environment = service.environment.iter();
+        let advertised = Place { hosts: Hosts { nodes: &hosts, ..place.hosts }, ..*place };
+        let attendant = Attendant::of(&advertised, None, Vec::new(), role(&layout, &hosts, place.node)?);
+        let watch = Watch {
+            node: launch.node.clone(),
+            incarnation,
+            address: hosts[place.node].1,
+            log: directory.join("log"),
+            post_start: service.post_start.clone(),
+            readiness: readiness(&layout, place.node),
+            attendant: to_json(attendant)?,
+        };
         Ok(Program {
             program: Default::default(),
             args: Vec::new(),
-            env: environment.map(|(name, text)| (name.into(), text.into())).collect(),
+            env: Vec::new(),
             working_dir: place.data.into(),
-            attendant: serde_json::to_value(attendant).map_err(|e| e.to_string())?,
-            stop: Signal::SIGTERM as i32,
-            stops_within: std::time::Duration::from_secs(10),
-            contained: Some(serde_json::to_value(contained).map_err(|e| e.to_string())?),
+            attendant: to_json(watch)?,
+            stop: service.stop_signal.unwrap_or(Signal::SIGTERM) as i32,
+            stops_within: service.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD),
+            contained: Some(to_json(launch)?),
         })
     }
 
     fn images(&self, options: &Opts) -> Result<Vec<Image>, String> {
-        let layout = Layout::of(options).map_err(|problem| problem.message)?;
-        let names = layout.groups.iter().flat_map(Group::names).enumerate();
-        let image = |(node, name): (usize, Host)| {
-            let service = layout.service(node);
-            // Of several, the first is found by the service's name.
-            let first = layout.nodes[..node].iter().all(|other| *other != layout.nodes[node]);
-            let own = std::iter::once(service.name.clone()).chain(service.names.clone()).filter(|_| first);
-            let build = service.build.as_ref().map(|build| build_args(build, options.text("here")));
-            let build = build.unwrap_or_default();
-            Image { node: name, image: service.image.clone(), build, names: own.collect() }
+        let layout = Layout::runnable(options)?;
+        storage::check_sources(&layout)?;
+        let image = |(index, node): (usize, &layout::Node)| {
+            let service = layout.service(index);
+            let limits: Vec<_> = service.engine_options.iter().map(|(flag, value)| format!("{flag}={value}")).collect();
+            let image =
+                if limits.is_empty() { service.image.clone() } else { service.image.clone() + "#" + &limits.join("&") };
+            Image { node: node.name.clone(), image, build: service.build.clone(), names: names::of(&layout, index) }
         };
-        Ok(names.map(image).collect())
+        Ok(layout.nodes.iter().enumerate().map(image).collect())
     }
 
-    fn contained(&self, config: serde_json::Value, image: Option<String>) -> String {
-        match serde_json::from_value::<Contained>(config) {
-            Ok(contained) => contained.run(image.as_deref()),
-            Err(error) => error.to_string(),
-        }
+    fn warnings(&self, options: &Opts) -> Vec<String> {
+        // An invalid project is reported by `images`.
+        let Ok(layout) = Layout::runnable(options) else { return Vec::new() };
+        [layout.project.report.warnings(), storage::warnings(&layout)].concat()
     }
 
-    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
-        let layout = Layout::of(options).map_err(|problem| problem.message)?;
-        Exec.clients(&layout.options, hosts)
+    fn contained(&self, config: Json, image: Option<String>) -> String {
+        let Some(image) = image else { return "the node has no image: use `--world docker`".into() };
+        let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
+        error
     }
 
     fn workload_clients(
@@ -211,86 +171,66 @@ impl AsPrograms for Compose {
         hosts: &Hosts<'_>,
         serving: usize,
         workload: &str,
-    ) -> Result<serde_json::Value, String> {
-        let layout = Layout::of(options).map_err(|problem| problem.message)?;
-        Exec.workload_clients(&layout.options, hosts, serving, workload)
+    ) -> Result<Json, String> {
+        let layout = Layout::runnable(options)?;
+        let advertised = Hosts { nodes: &names::advertised(&layout, hosts.nodes), ..*hosts };
+        let clients = Exec.workload_clients(&layout.options, &advertised, serving, workload)?;
+        to_json(ClientHost { routes: names::routes(&layout, hosts.nodes, None), clients })
+    }
+
+    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<Json, String> {
+        self.workload_clients(options, hosts, hosts.nodes.len(), "")
     }
 
     fn may_end(&self, options: &Opts) -> bool {
         Exec.may_end(options)
     }
 
-    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        Exec.attend(config, control)
+    fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
+        let Ok(layout) = Layout::runnable(options) else { return false };
+        let exit = exits::Exit { success, starting };
+        // If the decision can't be stored, the exit is reported like any other.
+        exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
+            .unwrap_or(false)
     }
 
-    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        Exec.run_clients(config, control)
+    fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let watch: Watch = from_json(config)?;
+        watch.wait_until_ready().map_err(|e| format!("can't watch {}: {e}", watch.node))?;
+        Exec.attend(watch.attendant, control)
+    }
+
+    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let host: ClientHost = from_json(config)?;
+        host.routes.apply().map_err(|e| format!("can't add routes to the static addresses: {e}"))?;
+        Exec.run_clients(host.clients, control)
     }
 }
 
-/// What an engine's `build` is told. A recipe lies in the folder that it gets.
-fn build_args(build: &Build, here: &str) -> Vec<String> {
-    let context = Path::new(here).join(&build.context);
-    let file = build.dockerfile.as_ref().map(|file| ["--file".into(), context.join(file).display().to_string()]);
-    let target = build.target.as_ref().map(|target| ["--target".into(), target.clone()]);
-    let args = build.args.iter().map(|(name, text)| ["--build-arg".into(), format!("{name}={text}")]);
-    let told = file.into_iter().chain(target).chain(args).flatten();
-    told.chain([context.display().to_string()]).collect()
+fn to_json(value: impl Serialize) -> Result<Json, String> {
+    serde_json::to_value(value).map_err(|e| e.to_string())
 }
 
-/// How one sees the role of a node that clients ask.
-fn role(layout: &Layout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Filled<Option<plan::Role>> {
-    let asked: u16 = layout.groups.iter().filter(|group| group.serves).map(|group| group.count).sum();
-    let options = &layout.options;
-    let around = Around { nodes, node, here: options.text("here"), port: plan::port(options), own: None };
-    let how = options.group("role").filter(|_| node < asked.into());
-    how.map(|how| plan::role(&around, how)).transpose()
+fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, String> {
+    serde_json::from_value(json).map_err(|e| e.to_string())
 }
 
-/// A file that is to be mounted, beside the node's log, from where it is brought to the node's host.
-fn copied(here: &str, path: &str, folder: &Path, number: usize) -> Result<std::path::PathBuf, String> {
-    let from = Path::new(here).join(path);
-    if !from.is_file() {
-        return Err(format!("{} is no file: folders are part of an image, or volumes", from.display()));
+/// How a node shows that it is ready, if it has no health check.
+fn readiness(layout: &Layout, index: usize) -> Readiness {
+    let node = &layout.nodes[index];
+    match node.lifetime {
+        Lifetime::Job => Readiness::Completion,
+        Lifetime::Unknown => Readiness::Settled(JOB_GRACE.min(layout.options.duration("within") / 2)),
+        Lifetime::Server => {
+            Readiness::AnyPort(node.port.into_iter().chain(layout.service(index).network.ports()).collect())
+        }
     }
-    let files = folder.join("files");
-    let to = files.join(number.to_string());
-    let done = fs::create_dir_all(&files).and_then(|()| fs::copy(&from, &to));
-    done.map(|_| to).map_err(|e| format!("can't copy {}: {e}", from.display()))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn layout(file: &str, asks: &[&str]) -> Result<Layout, Problem> {
-        let asks = Value::Words(asks.iter().map(|name| (*name).into()).collect());
-        Layout::of(&Opts::with(COMPOSED, &[("file", Value::Text(file.into())), ("asks", asks)]))
-    }
-
-    #[test]
-    fn services_are_nodes_and_those_that_are_asked_come_first() {
-        let file = "services:
-  lb-1: {image: lb}
-  a: {image: kv, expose: [80]}
-  lb-2: {image: lb}
-  b: {image: kv, deploy: {replicas: 2}, ports: ['1:80']}";
-        let of = |layout: &Layout| -> Vec<(String, String)> {
-            let names = layout.groups.iter().flat_map(Group::names).enumerate();
-            names.map(|(node, name)| (name.into(), layout.service(node).name.clone())).collect()
-        };
-        let pairs = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
-            pairs.iter().map(|(node, service)| (node.to_string(), service.to_string())).collect()
-        };
-        let both = layout(file, &["a", "b"]).unwrap();
-        assert_eq!(of(&both), pairs(&[("n1", "a"), ("n2", "b"), ("n3", "b"), ("lb1", "lb-1"), ("lb2", "lb-2")]));
-        assert_eq!(both.options.maybe_integer("port"), Some(80));
-        let published = layout(file, &[]).unwrap();
-        assert_eq!(of(&published)[..3], pairs(&[("n1", "b"), ("n2", "b"), ("lb1", "lb-1")]));
-        assert_eq!(of(&published)[4], ("servicea1".into(), "a".into()));
-        let problem = layout(file, &["c"]).map(drop).unwrap_err();
-        assert_eq!((&*problem.options[0], problem.suggestion.unwrap().contains("lb-1, a")), ("asks.0", true));
-        assert!(layout("services: {a: {image: x}}", &[]).is_err());
-    }
+/// How the role of a serving node is observed.
+fn role(layout: &Layout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<plan::Role>, String> {
+    let (options, own) = (&layout.options, &layout.nodes[node]);
+    let around = Around { nodes, node, here: options.text("here"), port: own.port, own: None };
+    let how = options.group("role").filter(|_| own.serves);
+    how.map(|how| plan::role(&around, how)).transpose().map_err(|problem| problem.message)
 }
