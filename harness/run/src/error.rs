@@ -67,8 +67,9 @@ pub enum RunError {
     },
     /// The client gave wrong results in its self-test: a configuration error.
     #[error(
-        "the client failed its self-test, before any fault: {0}\nCheck the operations under `target.client`. To test a \
-         system that is meant to behave like this, set `target.client.self_test: false`."
+        "the client failed its self-test, before any fault: {0}\nCheck the operations under `target.client`; a \
+         built-in client logs its requests and replies in `clients/*/log` of the run. To test a system \
+         that is meant to behave like this, set `target.client.self_test: false`."
     )]
     SelfTest(String),
     /// The network is broken before anything was done to it.

@@ -79,6 +79,7 @@ impl SelfTest {
         match pass.perform(Function::Write, FIRST.into()).await.outcome {
             Outcome::Ok => {}
             Outcome::Fail if self.any_key => return Err(Setback::Wrong("a write failed".into())),
+            Outcome::Info if self.any_key => return Err(pass.indeterminate()),
             _ => return Err(Setback::Inconclusive),
         }
         pass.expect(FIRST, "an acknowledged write").await?;
@@ -92,7 +93,7 @@ impl SelfTest {
                 pass.perform(Function::Read, Value::Nil).await;
                 return Err(Setback::Wrong("a cas that expected the current value was reported as failed".into()));
             }
-            Outcome::Info => return Err(Setback::Inconclusive),
+            Outcome::Info => return Err(pass.indeterminate()),
         }
         // An indeterminate outcome is acceptable here: it is imprecise, but never leads to a wrong verdict.
         if pass.perform(Function::Cas, vec![Value::Int(FIRST), Value::Int(THIRD)].into()).await.outcome == Outcome::Ok {
@@ -132,11 +133,22 @@ impl Pass<'_> {
                         Setback::Wrong(format!("a read after {after} returned {}, not {value}", read.result))
                     }
                     Outcome::Fail => Setback::Wrong(format!("a read after {after} failed")),
-                    Outcome::Info => Setback::Inconclusive,
+                    Outcome::Info => self.indeterminate(),
                 });
             }
             self.transcript.pop();
             sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// The meaning of an indeterminate last operation. A reply that a built-in client cannot interpret will recur.
+    fn indeterminate(&self) -> Setback {
+        const UNREADABLE: [&str; 5] = ["unexpected-reply", "no-row", "no-value", "not-json", "not-base64"];
+        match self.transcript.last().and_then(|completion| completion.error.as_ref()) {
+            Some(error) if UNREADABLE.iter().any(|code| error.starts_with(code)) => {
+                Setback::Wrong("the client could not interpret a reply".into())
+            }
+            _ => Setback::Inconclusive,
         }
     }
 

@@ -239,8 +239,11 @@ fn one<'h>(
 /// Whether a removal failed because there was nothing: it gives no other reason.
 fn says_empty(error: Option<&Value>) -> bool {
     let words = error.map(|error| error.to_string().to_lowercase()).unwrap_or_default();
+    // A server's text follows the code, and says nothing about the queue in `status-503: no leader`.
+    let code = words.split(": ").next().unwrap_or_default();
     words.is_empty()
-        || ["empty", "exhaust", "no-", "no ", "nothing", "nil", "not-found"].iter().any(|part| words.contains(part))
+        || ["empty", "exhaust"].iter().any(|part| words.contains(part))
+        || ["no-", "no ", "nothing", "nil", "not-found"].iter().any(|part| code.contains(part))
 }
 
 /// How many elements were overtaken.
