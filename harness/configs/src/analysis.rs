@@ -1,0 +1,224 @@
+//! The result of an analysis: effective settings, findings, and the status of each guarantee.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use crate::{Location, Product};
+
+/// The limit on the findings of one impact that an analysis keeps.
+const MAX_FINDINGS_PER_IMPACT: usize = 50;
+
+/// A property that a configuration can provide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Guarantee {
+    /// Acknowledged writes survive a crash or power loss of the server.
+    Durability,
+    /// Acknowledged writes survive the permanent loss of any one server.
+    Failover,
+}
+
+impl Guarantee {
+    /// Every guarantee.
+    pub const ALL: [Guarantee; 2] = [Guarantee::Durability, Guarantee::Failover];
+
+    /// The identifier on command lines and in JSON.
+    pub fn id(self) -> &'static str {
+        match self {
+            Guarantee::Durability => "durability",
+            Guarantee::Failover => "failover",
+        }
+    }
+
+    /// The guarantee as a statement.
+    pub fn statement(self) -> &'static str {
+        match self {
+            Guarantee::Durability => "acknowledged writes survive a crash or power loss",
+            Guarantee::Failover => "acknowledged writes survive the permanent loss of any one server",
+        }
+    }
+}
+
+/// Whether the settings provide a guarantee. Ordered from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Status {
+    /// No rule found a setting that breaks the guarantee.
+    Provided,
+    /// The guarantee depends on something outside the files, or the product rejects them.
+    Undetermined,
+    /// A setting or a default breaks the guarantee.
+    Violated,
+}
+
+/// The effect of a finding on the verdict. Ordered from most to least severe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Impact {
+    /// The product does not start with this configuration.
+    Rejected,
+    /// The guarantee does not hold.
+    Violates(Guarantee),
+    /// The files do not determine whether the guarantee holds.
+    Undetermined(Guarantee),
+    /// A risk or a likely mistake that breaks no guarantee by itself.
+    Warning,
+}
+
+/// The result of one rule.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The effect on the verdict.
+    pub impact: Impact,
+    /// The setting's name; empty for a syntax error.
+    pub setting: String,
+    /// The line that causes the finding; `None` if a default causes it.
+    pub location: Option<Location>,
+    /// The fact, as a sentence without a full stop.
+    pub message: String,
+    /// The cause or the remedy, as a sentence without a full stop.
+    pub advice: String,
+}
+
+/// The effective value of a setting, after includes and overrides.
+#[derive(Clone, Debug)]
+pub struct Setting {
+    /// The name as the file spells it.
+    pub name: String,
+    /// The value in canonical form: `on` or `off` for booleans, base units for numbers. It may be a secret.
+    pub value: String,
+    /// The line that takes effect.
+    pub location: Location,
+    /// Whether a rule used the value. A check of the value's type alone does not count.
+    pub examined: bool,
+}
+
+/// Everything that the rules found in one configuration.
+#[derive(Debug)]
+pub struct Analysis {
+    /// The product whose grammar and rules were applied.
+    pub product: Product,
+    /// The files that were read, in order.
+    pub files: Vec<PathBuf>,
+    /// The findings, most severe first.
+    pub findings: Vec<Finding>,
+    /// The number of findings left out because there were too many of the same impact.
+    pub omitted_findings: usize,
+    /// The guarantees that apply unless the user selects others. Failover applies to a replicated deployment.
+    pub default_guarantees: Vec<Guarantee>,
+    /// The settings that the files set, by canonical name.
+    pub settings: BTreeMap<String, Setting>,
+}
+
+impl Analysis {
+    /// Whether the product refuses to start with this configuration.
+    pub fn rejected(&self) -> bool {
+        self.has(Impact::Rejected)
+    }
+
+    /// Whether the settings provide `guarantee`.
+    pub fn status(&self, guarantee: Guarantee) -> Status {
+        if self.has(Impact::Violates(guarantee)) {
+            Status::Violated
+        } else if self.rejected() || self.has(Impact::Undetermined(guarantee)) {
+            Status::Undetermined
+        } else {
+            Status::Provided
+        }
+    }
+
+    fn has(&self, impact: Impact) -> bool {
+        self.findings.iter().any(|finding| finding.impact == impact)
+    }
+
+    pub(crate) fn new(product: Product) -> Analysis {
+        Analysis {
+            product,
+            files: Vec::new(),
+            findings: Vec::new(),
+            omitted_findings: 0,
+            default_guarantees: vec![Guarantee::Durability],
+            settings: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn finish(mut self, files: Vec<PathBuf>) -> Analysis {
+        self.files = files;
+        self.findings.sort_by_key(|finding| finding.impact);
+        self
+    }
+
+    /// Records a setting under its canonical name `key`, replacing an earlier value.
+    pub(crate) fn set(&mut self, key: &str, name: &str, value: impl Into<String>, at: &Location) {
+        let setting = Setting { name: name.into(), value: value.into(), location: at.clone(), examined: false };
+        self.settings.insert(key.into(), setting);
+    }
+
+    /// The value of a setting, which from now on counts as examined.
+    pub(crate) fn get(&mut self, key: &str) -> Option<String> {
+        let setting = self.settings.get_mut(key)?;
+        setting.examined = true;
+        Some(setting.value.clone())
+    }
+
+    pub(crate) fn get_or<T: FromStr>(&mut self, key: &str, default: T) -> T {
+        self.get(key).and_then(|value| value.parse().ok()).unwrap_or(default)
+    }
+
+    pub(crate) fn text(&mut self, key: &str, default: &str) -> String {
+        self.get(key).unwrap_or_else(|| default.into())
+    }
+
+    pub(crate) fn flag(&mut self, key: &str, default: bool) -> bool {
+        self.get(key).map_or(default, |value| value == "on")
+    }
+
+    /// Adds failover to the default guarantees.
+    pub(crate) fn mark_replicated(&mut self) {
+        self.default_guarantees = Guarantee::ALL.into();
+    }
+
+    /// Adds a finding at the line that sets `key`, or about its default.
+    pub(crate) fn report(&mut self, impact: Impact, key: &str, message: impl Into<String>, advice: impl Into<String>) {
+        let setting = self.settings.get(key);
+        let name = setting.map_or(key, |setting| &setting.name).to_owned();
+        let location = setting.map(|setting| setting.location.clone());
+        self.push(Finding { impact, setting: name, location, message: message.into(), advice: advice.into() });
+    }
+
+    /// Adds a finding about a line that is not among the effective settings.
+    pub(crate) fn report_at(
+        &mut self,
+        impact: Impact,
+        name: &str,
+        at: &Location,
+        message: impl Into<String>,
+        advice: impl Into<String>,
+    ) {
+        let location = Some(at.clone());
+        self.push(Finding { impact, setting: name.into(), location, message: message.into(), advice: advice.into() });
+    }
+
+    /// Marks every guarantee as undetermined because of the line at `at`.
+    pub(crate) fn report_undetermined(&mut self, name: &str, at: &Location, message: &str, advice: &str) {
+        for guarantee in Guarantee::ALL {
+            self.report_at(Impact::Undetermined(guarantee), name, at, message, advice);
+        }
+    }
+
+    /// Whether further findings of this impact would be omitted.
+    pub(crate) fn is_full(&self, impact: Impact) -> bool {
+        self.findings.iter().filter(|finding| finding.impact == impact).count() >= MAX_FINDINGS_PER_IMPACT
+    }
+
+    fn push(&mut self, finding: Finding) {
+        if self.is_full(finding.impact) {
+            self.omitted_findings += 1;
+        } else {
+            self.findings.push(finding);
+        }
+    }
+}
+
+/// The canonical form of a boolean.
+pub(crate) fn on_off(value: bool) -> String {
+    if value { "on" } else { "off" }.into()
+}

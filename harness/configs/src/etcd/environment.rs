@@ -1,0 +1,213 @@
+//! etcd's environment files, such as `/etc/default/etcd`.
+//!
+//! A file is read like systemd's `EnvironmentFile`. If it uses `export`, it is meant for a shell, which also allows
+//! trailing comments. Variables and commands are never expanded.
+
+use std::collections::BTreeMap;
+use std::iter::Peekable;
+use std::str::Chars;
+
+use super::{Format, SETTINGS, analyze_yaml, check_enum, record_unknown, rules};
+use crate::Impact::{Rejected, Undetermined, Warning};
+use crate::analysis::on_off;
+use crate::catalog::Kind;
+use crate::shared_rules::reject_value;
+use crate::source::{Loader, Source, locate};
+use crate::yaml::prefixed_integer;
+use crate::{Analysis, Error, Location};
+
+/// Variables that service files append to etcd's command line.
+const ARGUMENT_VARIABLES: [&str; 5] = ["DAEMON_ARGS", "ETCD_OPTS", "ETCD_ARGS", "ETCD_OPTIONS", "ETCD_EXTRA_ARGS"];
+
+/// A value for one of etcd's flags, from a variable or from a command line.
+struct Flag {
+    name: String,
+    value: String,
+    at: Location,
+}
+
+/// Whether a line assigns one of etcd's variables.
+pub(crate) fn is_assignment(line: &str) -> bool {
+    let Some((name, _)) = split_assignment(line) else { return false };
+    name.starts_with("ETCD_") || name == "DAEMON_ARGS"
+}
+
+pub(super) fn is_environment_file(text: &str) -> bool {
+    text.trim_start_matches('\u{feff}').lines().any(is_assignment)
+}
+
+fn split_assignment(line: &str) -> Option<(&str, &str)> {
+    let line = line.trim_start();
+    let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
+    let name = name.trim();
+    (!name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).then_some((name, value))
+}
+
+pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
+    let variables = parse(file, analysis);
+    let mut flags = BTreeMap::new();
+    let mut command_line = Vec::new();
+    for (name, (value, at)) in variables {
+        match name.strip_prefix("ETCD_") {
+            _ if ARGUMENT_VARIABLES.contains(&&*name) => command_line.extend(split_flags(&value, &at)),
+            // etcd treats an empty variable as unset.
+            Some(_) if value.is_empty() => {}
+            Some(suffix) if !suffix.contains(|c: char| c.is_ascii_lowercase()) => {
+                flags.insert(suffix.to_ascii_lowercase().replace('_', "-"), Flag { name, value, at });
+            }
+            _ => analysis.set(&name, &name, value, &at),
+        }
+    }
+    let config_file = command_line.iter().rfind(|flag| flag.name == "--config-file").or(flags.get("config-file"));
+    if let Some(Flag { name, value, at }) = config_file {
+        if flags.len() + command_line.len() > 1 {
+            let message = format!("With {name}, etcd ignores all other variables and flags");
+            analysis.report_at(Warning, name, at, message, "Move them into the YAML file");
+        }
+        return analyze_yaml(&loader.include(file, at, &locate(file.directory(), value))?, analysis);
+    }
+    for flag in command_line {
+        let (name, at) = (flag.name.clone(), flag.at.clone());
+        let variable = flags.insert(name[2..].to_owned(), flag).filter(|earlier| earlier.name != name);
+        if let Some(variable) = variable {
+            let message = format!("{name} conflicts with the variable {}", variable.name);
+            analysis.report_at(Rejected, &name, &at, message, "Remove one of the two");
+        }
+    }
+    let mut resolved = true;
+    for (key, Flag { name, value, at }) in &flags {
+        let Some((_, kind)) = SETTINGS.get(key) else {
+            record_unknown(analysis, key, name, value, at);
+            continue;
+        };
+        if value.contains(['$', '`']) {
+            for &guarantee in rules::dependent_guarantees(key) {
+                resolved = false;
+                let message = format!("The value of {name} depends on another variable or a command");
+                let advice = "Write the value out; systemd does not expand it either";
+                analysis.report_at(Undetermined(guarantee), name, at, message, advice);
+            }
+            // The key keeps the rules from reading the unexpanded value.
+            analysis.set(&format!("${key}"), name, value, at);
+            continue;
+        }
+        if value.contains('#') && !is_for_shell(file) {
+            let message = format!("systemd keeps the `#` and the text after it in the value of {name}");
+            analysis.report_at(Warning, name, at, message, "Put comments on their own lines");
+        }
+        match normalize(kind, value) {
+            Ok(value) => analysis.set(key, name, value, at),
+            Err(expected) => reject_value(analysis, name, value, at, &expected),
+        }
+    }
+    if resolved {
+        rules::check(analysis, Format::Environment);
+    } else {
+        analysis.mark_replicated();
+        rules::durability(analysis);
+    }
+    Ok(())
+}
+
+fn is_for_shell(file: &Source) -> bool {
+    file.text.lines().any(|line| line.trim_start().starts_with("export "))
+}
+
+/// The last value of each variable.
+fn parse(file: &Source, analysis: &mut Analysis) -> BTreeMap<String, (String, Location)> {
+    let shell = is_for_shell(file);
+    let mut variables = BTreeMap::new();
+    let mut chars = file.text.trim_start_matches('\u{feff}').chars().peekable();
+    let mut line = 1;
+    while chars.peek().is_some() {
+        let at = file.at(line);
+        let mut head = String::new();
+        while let Some(c) = chars.next_if(|c| *c != '\n' && !head.ends_with('=')) {
+            head.push(c);
+        }
+        if let Some((name, _)) = split_assignment(&head) {
+            match read_value(&mut chars, &mut line, shell) {
+                Some(value) => drop(variables.insert(name.to_owned(), (value, at))),
+                None => analysis.report_undetermined(name, &at, "A quote is never closed", "Close the quote"),
+            }
+        } else if !head.trim().is_empty() && !head.trim_start().starts_with(['#', ';']) {
+            let message = "The line is not an assignment";
+            match shell {
+                true => analysis.report_undetermined("", &at, message, "Validate a file without shell commands"),
+                false => analysis.report_at(Warning, "", &at, message, "systemd ignores it; write NAME=value"),
+            }
+        }
+        chars.by_ref().find(|c| *c == '\n');
+        line += 1;
+    }
+    variables
+}
+
+/// Reads a value up to the end of its last line, counting the lines that it spans. `None` if a quote is unclosed.
+fn read_value(chars: &mut Peekable<Chars<'_>>, line: &mut usize, shell: bool) -> Option<String> {
+    let mut value = String::new();
+    // The length of the value without trailing white space that is outside quotes.
+    let mut length = 0;
+    let mut quote = None;
+    // systemd recognizes a quote only at the start of a value or after another quoted part.
+    let mut bare = false;
+    while let Some(c) = chars.next_if(|c| *c != '\n' || quote.is_some()) {
+        *line += usize::from(c == '\n');
+        match (quote, c) {
+            (Some(open), _) if c == open => quote = None,
+            (None, '"' | '\'') if shell || !bare => quote = Some(c),
+            (None | Some('"'), '\\') => match chars.next() {
+                Some('\n') => *line += 1,
+                Some(escaped) if quote.is_some() && !"\"\\`$".contains(escaped) => value.extend([c, escaped]),
+                escaped => value.extend(escaped),
+            },
+            (None, '#') if shell && value.len() > length => break,
+            (None, ' ' | '\t' | '\r') => {
+                if bare || shell {
+                    value.push(c);
+                }
+                continue;
+            }
+            _ => {
+                bare |= quote.is_none();
+                value.push(c);
+            }
+        }
+        length = value.len();
+    }
+    value.truncate(length);
+    quote.is_none().then_some(value)
+}
+
+/// Splits a command line into flags. A flag without a value is a boolean that is set.
+fn split_flags(command_line: &str, at: &Location) -> Vec<Flag> {
+    let mut flags = Vec::new();
+    let mut words = command_line.split_whitespace().peekable();
+    while let Some(word) = words.next() {
+        let word = word.trim_start_matches('-');
+        let (key, value) = word.split_once('=').unwrap_or_else(|| {
+            let boolean = matches!(SETTINGS.get(word), Some((_, Kind::Bool)));
+            (word, words.next_if(|next| !boolean && !next.starts_with('-')).unwrap_or("true"))
+        });
+        flags.push(Flag { name: format!("--{key}"), value: value.trim_matches(['"', '\'']).into(), at: at.clone() });
+    }
+    flags
+}
+
+/// The canonical form of a value by the rules of Go's `flag` package, or a description of the valid values.
+fn normalize(kind: Kind, value: &str) -> Result<String, String> {
+    match kind {
+        Kind::Bool => match value {
+            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(on_off(true)),
+            "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(on_off(false)),
+            _ => Err("true or false".into()),
+        },
+        Kind::Number { unit: "ns", .. } if value == "0" || value.ends_with(['s', 'm', 'h']) => Ok(value.into()),
+        Kind::Number { unit: "ns", .. } => Err("a duration with a unit, such as 5s".into()),
+        Kind::Number { min, max, .. } => prefixed_integer(value)
+            .filter(|number| (min..=max).contains(&(*number as f64)))
+            .map(|number| number.to_string())
+            .ok_or_else(|| "a whole number without a unit".into()),
+        _ => check_enum(kind, value),
+    }
+}

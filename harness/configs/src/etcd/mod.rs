@@ -1,0 +1,108 @@
+//! etcd: reads the YAML file of `--config-file`, or an environment file of `ETCD_*` variables.
+
+pub(crate) mod environment;
+mod rules;
+mod urls;
+
+use std::sync::LazyLock;
+
+use crate::Impact::Warning;
+use crate::analysis::on_off;
+use crate::catalog::{Catalog, Kind};
+use crate::shared_rules::reject_value;
+use crate::source::{Loader, Source, quote};
+use crate::yaml::{self, Entry, Node, Value};
+use crate::{Analysis, Error, Location};
+
+pub(crate) static SETTINGS: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(include_str!("settings.txt")));
+
+/// The origin of the settings. etcd applies slightly different defaults to each.
+#[derive(Clone, Copy, PartialEq)]
+enum Format {
+    Yaml,
+    Environment,
+}
+
+pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
+    if environment::is_environment_file(&file.text) {
+        environment::analyze(file, loader, analysis)
+    } else {
+        analyze_yaml(file, analysis)
+    }
+}
+
+fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
+    let Some(document) = yaml::load(file, analysis)? else { return Ok(()) };
+    if let Some(line) = document.next_document {
+        analysis.report_at(Warning, "", &file.at(line), "etcd ignores the second YAML document", "Merge the documents");
+    }
+    // etcd converts the YAML to JSON with sorted keys, and then matches the keys without regard to case.
+    let mut entries: Vec<&Entry> = document.root.entries().iter().filter(|entry| !entry.node.is_null()).collect();
+    entries.sort_by_key(|entry| &entry.key);
+    for Entry { key: name, line, node } in entries {
+        let (key, at) = (name.to_ascii_lowercase(), file.at(*line));
+        match SETTINGS.get(&key).map(|(_, kind)| normalize(&key, kind, node)) {
+            Some(Ok(value)) => analysis.set(&key, name, value, &at),
+            Some(Err(expected)) => reject_value(analysis, name, node.text(), &at, &expected),
+            None => record_unknown(analysis, &key, name, node.text(), &at),
+        }
+    }
+    rules::check(analysis, Format::Yaml);
+    Ok(())
+}
+
+/// Records a setting that is not in the catalog, with a warning if it resembles one that is.
+fn record_unknown(analysis: &mut Analysis, key: &str, name: &str, value: &str, at: &Location) {
+    // Real settings that happen to resemble another one.
+    const DISTINCT: [&str; 2] = ["log-output", "config-file"];
+    analysis.set(key, name, value, at);
+    if analysis.is_full(Warning) || DISTINCT.contains(&key) {
+        return;
+    }
+    if let Some(known) = SETTINGS.suggest(key) {
+        analysis.report_at(
+            Warning,
+            name,
+            at,
+            format!("etcd ignores {}", quote(name)),
+            format!("Did you mean `{known}`?"),
+        );
+    }
+}
+
+/// The canonical form of a YAML value, or a description of the valid values. etcd converts no value to another type.
+fn normalize(key: &str, kind: Kind, node: &Node) -> Result<String, String> {
+    // Go's YAML library also takes single letters for booleans.
+    let boolean = node.boolean().or(match node.plain() {
+        Some("y" | "Y") => Some(true),
+        Some("n" | "N") => Some(false),
+        _ => None,
+    });
+    match kind {
+        Kind::Bool => boolean.map(on_off).ok_or_else(|| "true or false, without quotes".into()),
+        Kind::Number { min, max, unit, .. } => {
+            let number = node.number().filter(|number| number.fract() == 0.0 && (min..=max).contains(number));
+            let expected = if unit == "ns" { "a whole number of nanoseconds" } else { "a whole number" };
+            number.map(|number| number.to_string()).ok_or_else(|| format!("{expected}, without quotes or a unit"))
+        }
+        Kind::List => match (&node.value, key) {
+            (Value::Plain(_) | Value::Quoted(_), "log-outputs" | "cipher-suites") => Err("a list, as in [a, b]".into()),
+            _ => Ok(node.text().into()),
+        },
+        _ => match node.scalar() {
+            None => Err("one string, with commas between multiple values".into()),
+            Some(_) if boolean.is_some() || node.number().is_some() => Err("a string: put the value in quotes".into()),
+            Some(text) => check_enum(kind, text),
+        },
+    }
+}
+
+/// Checks a string against an enum, whose members are case-sensitive. An empty string selects the default.
+fn check_enum(kind: Kind, value: &str) -> Result<String, String> {
+    match kind {
+        Kind::Enum(members) if !value.is_empty() && !members.split('|').any(|member| member == value) => {
+            Err(members.replace('|', " or "))
+        }
+        _ => Ok(value.into()),
+    }
+}

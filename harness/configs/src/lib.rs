@@ -1,0 +1,104 @@
+//! Static analysis of database configuration files: does the product accept the file, and which [`Guarantee`]s do its
+//! settings provide?
+//!
+//! Each product has a module that parses the product's own grammar and applies rules to the effective settings. A
+//! setting that the file omits has the product's default. Nothing is executed and no host name is resolved.
+
+mod analysis;
+mod catalog;
+mod detect;
+mod etcd;
+mod patroni;
+mod postgresql;
+mod redis;
+mod sentinel;
+mod shared_rules;
+mod source;
+#[cfg(test)]
+mod tests;
+mod yaml;
+mod zookeeper;
+
+use std::path::Path;
+
+pub use analysis::{Analysis, Finding, Guarantee, Impact, Setting, Status};
+pub use detect::detect;
+pub use source::{Error, Location};
+
+/// A product whose configuration files can be analyzed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Product {
+    /// `postgresql.conf`, with its includes and `postgresql.auto.conf`.
+    PostgreSql,
+    /// Patroni's local or dynamic configuration.
+    Patroni,
+    /// `redis.conf` or `valkey.conf`.
+    Redis,
+    /// `sentinel.conf` of Redis or Valkey.
+    Sentinel,
+    /// An etcd YAML file or environment file.
+    Etcd,
+    /// `zoo.cfg`, with its dynamic configuration file.
+    ZooKeeper,
+}
+
+impl Product {
+    /// Every supported product.
+    pub const ALL: [Product; 6] =
+        [Product::PostgreSql, Product::Patroni, Product::Redis, Product::Sentinel, Product::Etcd, Product::ZooKeeper];
+
+    /// The identifier on command lines and in JSON.
+    pub fn id(self) -> &'static str {
+        match self {
+            Product::PostgreSql => "postgresql",
+            Product::Patroni => "patroni",
+            Product::Redis => "redis",
+            Product::Sentinel => "sentinel",
+            Product::Etcd => "etcd",
+            Product::ZooKeeper => "zookeeper",
+        }
+    }
+
+    /// The name in prose.
+    pub fn name(self) -> &'static str {
+        match self {
+            Product::PostgreSql => "PostgreSQL",
+            Product::Patroni => "Patroni",
+            Product::Redis => "Redis",
+            Product::Sentinel => "Redis Sentinel",
+            Product::Etcd => "etcd",
+            Product::ZooKeeper => "ZooKeeper",
+        }
+    }
+
+    /// The places outside the file that can override its settings, and that the analysis therefore cannot cover.
+    pub fn external_overrides(self) -> &'static str {
+        match self {
+            Product::PostgreSql => "command-line options, and settings per database, role or session",
+            Product::Patroni => "PATRONI_* variables, postgresql.base.conf, and later edits with patronictl",
+            Product::Redis => "command-line options and CONFIG SET",
+            Product::Sentinel => "SENTINEL SET, and the configuration of the monitored servers",
+            Product::Etcd => "command-line flags, and membership changes after bootstrap",
+            Product::ZooKeeper => "JVM system properties such as -Dzookeeper.forceSync",
+        }
+    }
+}
+
+/// Analyzes `contents`, which was read from `path`. Included files are read from disk.
+///
+/// A file that the product would reject is an [`Analysis`] with [`Impact::Rejected`] findings. An [`Error`] means that
+/// the configuration could not be read completely.
+pub fn analyze(product: Product, path: &Path, contents: &[u8]) -> Result<Analysis, Error> {
+    let (mut loader, file) = source::Loader::open(path, contents)?;
+    let mut analysis = Analysis::new(product);
+    let run = match product {
+        Product::PostgreSql => postgresql::analyze,
+        Product::Patroni => patroni::analyze,
+        Product::Redis => redis::analyze,
+        Product::Sentinel => sentinel::analyze,
+        Product::Etcd => etcd::analyze,
+        Product::ZooKeeper => zookeeper::analyze,
+    };
+    run(&file, &mut loader, &mut analysis)?;
+    Ok(analysis.finish(loader.into_paths()))
+}

@@ -1,0 +1,91 @@
+//! PostgreSQL: computes the effective parameters from `postgresql.conf`, its includes and `postgresql.auto.conf`.
+
+pub(crate) mod rules;
+mod syntax;
+pub(crate) mod values;
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use self::syntax::Assignment;
+use crate::Impact::{Rejected, Warning};
+use crate::catalog::{Catalog, Kind};
+use crate::shared_rules::{reject_unknown, reject_value, warn_removed};
+use crate::source::{Loader, Source, quote};
+use crate::{Analysis, Error};
+
+pub(crate) static PARAMETERS: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(include_str!("parameters.txt")));
+
+/// The file that `ALTER SYSTEM` writes.
+const AUTO_CONF: &str = "postgresql.auto.conf";
+
+pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
+    let mut assignments = Vec::new();
+    syntax::read(file, loader, analysis, &mut assignments)?;
+    if !file.path.ends_with(AUTO_CONF) {
+        read_auto_conf(file, loader, analysis, &mut assignments)?;
+    }
+    // The server skips an assignment, even an invalid one, if a later one spells the name in the same way.
+    let last: HashMap<&str, usize> = assignments.iter().enumerate().map(|(index, one)| (&*one.name, index)).collect();
+    for (index, assignment) in assignments.iter().enumerate() {
+        if last[&*assignment.name] == index {
+            apply(assignment, analysis);
+        }
+    }
+    rules::startup(analysis);
+    rules::single_server(analysis, "");
+    rules::replication(analysis);
+    Ok(())
+}
+
+/// Reads `postgresql.auto.conf` from the data directory, which by default is the directory of the main file.
+fn read_auto_conf(
+    file: &Source,
+    loader: &mut Loader,
+    analysis: &mut Analysis,
+    assignments: &mut Vec<Assignment>,
+) -> Result<(), Error> {
+    const NAME: &str = "data_directory";
+    let mut path = file.directory().join(AUTO_CONF);
+    let mut at = file.at(1);
+    if let Some(setting) = assignments.iter().rfind(|assignment| assignment.name.eq_ignore_ascii_case(NAME)) {
+        let directory = file.directory().join(&setting.value);
+        at = setting.at.clone();
+        if !syntax::is_missing(&directory) {
+            path = directory.join(AUTO_CONF);
+        } else if syntax::is_missing(&path) {
+            let message = format!("{} does not exist here, so {AUTO_CONF} was not read", quote(&setting.value));
+            let advice = format!("To cover ALTER SYSTEM, validate on the server or copy {AUTO_CONF} next to this file");
+            analysis.report_at(Warning, NAME, &at, message, advice);
+        }
+    }
+    match path.metadata() {
+        Ok(_) => syntax::read(&loader.include(file, &at, &path)?, loader, analysis, assignments)?,
+        Err(_) if syntax::is_missing(&path) => {}
+        Err(error) => {
+            let message = format!("{} overrides this file, but cannot be read: {error}", path.display());
+            analysis.report_undetermined(NAME, &at, &message, "Validate as the user that owns the data directory");
+        }
+    }
+    Ok(())
+}
+
+fn apply(Assignment { name, value, at }: &Assignment, analysis: &mut Analysis) {
+    let key = name.to_ascii_lowercase();
+    match PARAMETERS.get(&key) {
+        // Names with a dot belong to extensions.
+        None if key.contains('.') => analysis.set(&key, name, value, at),
+        None => reject_unknown(analysis, &PARAMETERS, "PostgreSQL 9.3 to 19", name, at),
+        Some((_, Kind::ReadOnly)) => {
+            analysis.report_at(Rejected, name, at, format!("{name} is read-only"), "Remove the line")
+        }
+        Some((_, Kind::Removed(version))) => {
+            warn_removed(analysis, name, at, version);
+            analysis.set(&key, name, value, at);
+        }
+        Some((_, kind)) => match values::normalize(kind, value) {
+            Ok(value) => analysis.set(&key, name, value, at),
+            Err(expected) => reject_value(analysis, name, value, at, &expected),
+        },
+    }
+}
