@@ -2,6 +2,7 @@
 //!
 //! What holds by the settings alone comes first, then what a hunt finds of each promise, in simulated runs.
 //! [`matrix`] does that for every setting of some options, [`boundary`] for the value of one at which it changes.
+//! [`files`] checks a database's own configuration file instead of a scenario.
 //! [`compare`] and [`classify`] are commands of their own.
 
 mod around;
@@ -41,11 +42,15 @@ Examples:
   duress validate --target quorum --nodes 3 --matrix read_quorum=1..3,write_quorum=1..3
   duress validate --target primary-backup --matrix 'failover=timeout|fenced|vote,replication=sync|async'
   duress validate --target paxos --promise 'p99 < 300ms' --promise 'availability >= 95%'
-  duress validate /etc/redis/redis.conf          rules alone: etcd, Redis, its sentinels, PostgreSQL
   duress validate examples/lease-clock-jump.yaml --minimize faults.1.clock-jump.by=100ms..2500ms
+  duress validate /etc/redis/redis.conf
+  duress validate postgresql.conf --guarantee durability --junit results.xml
 
 Every kind of fault that the scenario has, or partitions, crashes and pauses, is tried in thousands of
 simulated runs for each workload. What breaks is made small and told, with a command that repeats it.
+
+SCENARIO can also be a configuration file of PostgreSQL, Patroni, Redis, Valkey, Sentinel, etcd or
+ZooKeeper. Nothing is run then: the file is parsed, and rules decide which guarantees it provides.
 
 Exit codes: 0 every promise was kept, in so many runs; 1 one is broken, by a rule or in a run; 2 it
 can't be told; 254 the harness failed; 255 usage or configuration error. With --matrix and --minimize it
@@ -70,6 +75,8 @@ pub(crate) struct ValidateArgs {
     /// How available a service is without which this one can't work; may be repeated
     #[arg(long, value_name = "SHARE", value_parser = levels::share, requires = "promise")]
     needs: Vec<f64>,
+    #[command(flatten)]
+    file: files::FileArgs,
     #[command(flatten)]
     reports: ReportArgs,
 }
@@ -112,15 +119,10 @@ const TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs
 
 pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     crate::outputs::begin(&args.reports, None);
-    if let Some(file) = &args.asked.scenario {
-        let text = options::read(file)?;
-        if let Some(judged) =
-            files::judge(&file.display().to_string(), &String::from_utf8_lossy(&text), args.asked.json)
-        {
-            return judged;
-        }
+    if let Some(code) = files::validate(args)? {
+        return Ok(code);
     }
-    let scenario = options::scenario(&args.asked, None)?;
+    let scenario = options::scenario(&args.asked, None).map_err(|failure| files::add_hint(args, failure))?;
     assemble::can_be_simulated(&scenario)?;
     let time = args.time.as_ref().map(|text| options::duration("--time", text)).transpose()?;
     let many = args.matrix.is_some() || args.minimize.is_some();
