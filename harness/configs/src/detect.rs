@@ -14,7 +14,8 @@ pub fn detect(path: &Path, contents: &[u8]) -> Option<Product> {
     // Without its NUL bytes a UTF-16 file is recognized too, and then gets a specific error.
     let text = String::from_utf8_lossy(contents).replace(['\0', '\u{feff}', char::REPLACEMENT_CHARACTER], "");
     let keys = top_level_keys(&text);
-    if keys.iter().any(|key| SCENARIO_KEYS.contains(&key.as_str())) {
+    // An empty file is more likely a failed export than a choice of all defaults.
+    if text.trim().is_empty() || keys.iter().any(|key| SCENARIO_KEYS.contains(&key.as_str())) {
         return None;
     }
     let lines: Vec<&str> = text

@@ -33,7 +33,7 @@ pub(crate) fn is_assignment(line: &str) -> bool {
 }
 
 pub(super) fn is_environment_file(text: &str) -> bool {
-    text.trim_start_matches('\u{feff}').lines().any(is_assignment)
+    text.trim_start_matches('\u{feff}').split(['\n', '\r']).any(is_assignment)
 }
 
 fn split_assignment(line: &str) -> Option<(&str, &str)> {
@@ -74,6 +74,7 @@ pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
             analysis.report_at(Rejected, &name, &at, message, "Remove one of the two");
         }
     }
+    let shell = is_for_shell(file);
     let mut resolved = true;
     for (key, Flag { name, value, at }) in &flags {
         let Some((_, kind)) = SETTINGS.get(key) else {
@@ -91,7 +92,7 @@ pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
             analysis.set(&format!("${key}"), name, value, at);
             continue;
         }
-        if value.contains('#') && !is_for_shell(file) {
+        if value.contains('#') && !shell {
             let message = format!("systemd keeps the `#` and the text after it in the value of {name}");
             analysis.report_at(Warning, name, at, message, "Put comments on their own lines");
         }
@@ -117,7 +118,8 @@ fn is_for_shell(file: &Source) -> bool {
 fn parse(file: &Source, analysis: &mut Analysis) -> BTreeMap<String, (String, Location)> {
     let shell = is_for_shell(file);
     let mut variables = BTreeMap::new();
-    let mut chars = file.text.trim_start_matches('\u{feff}').chars().peekable();
+    let text = file.text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let mut chars = text.chars().peekable();
     let mut line = 1;
     while chars.peek().is_some() {
         let at = file.at(line);
@@ -162,7 +164,7 @@ fn read_value(chars: &mut Peekable<Chars<'_>>, line: &mut usize, shell: bool) ->
                 escaped => value.extend(escaped),
             },
             (None, '#') if shell && value.len() > length => break,
-            (None, ' ' | '\t' | '\r') => {
+            (None, ' ' | '\t') => {
                 if bare || shell {
                     value.push(c);
                 }

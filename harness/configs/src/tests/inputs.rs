@@ -16,7 +16,7 @@ fn detection_leaves_scenarios_and_other_programs_alone() {
         ("values.yaml", "postgresql:\n  enabled: true\n", None),
         ("zookeeper.cfg", "define command {\n}\n", None),
         ("redis.conf", "[program:redis]\nuser = redis\n", None),
-        ("empty", "", None),
+        ("etcd.yml", "\n", None),
         ("a.env", "[member]\nETCD_NAME=a\n", Some(Product::Etcd)),
         ("postgresql.conf", "fsnyc = off\n", Some(Product::PostgreSql)),
         ("etcd", "# ETCD_NAME=a\n", Some(Product::Etcd)),

@@ -115,7 +115,7 @@ fn etcd_environment() {
     let base = "# [member]\nETCD_INITIAL_CLUSTER=\"a=http://a:1,\\\nb=http://b:1,c=http://c:1\"\r\n";
     let cases = [
         ("; ETCD_UNSAFE_NO_FSYNC=true", ""),
-        ("ETCD_UNSAFE_NO_FSYNC = 't' ", "durability:ETCD_UNSAFE_NO_FSYNC"),
+        ("# comment\rETCD_UNSAFE_NO_FSYNC = 't' ", "durability:ETCD_UNSAFE_NO_FSYNC"),
         (
             "ETCD_UNSAFE_NO_FSYNC=false # systemd keeps this text",
             "rejected:ETCD_UNSAFE_NO_FSYNC warning:ETCD_UNSAFE_NO_FSYNC",

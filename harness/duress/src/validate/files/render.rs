@@ -85,7 +85,7 @@ impl<'a> Outcome<'a> {
         settings
     }
 
-    /// What the verdict does not cover. Values are left out, because they can be passwords.
+    /// The limits of the verdict's coverage. Values are left out, because they can be passwords.
     fn coverage(&self) -> Vec<String> {
         let (unexamined, total) = (self.unexamined(), self.analysis.settings.len());
         let mut lines = vec![format!("Rules examined {} of {total} settings.", total - unexamined.len())];
