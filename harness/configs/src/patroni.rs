@@ -3,7 +3,7 @@
 //! The replication mode is part of the dynamic configuration. A local file supplies its initial value under
 //! `bootstrap.dcs`. PostgreSQL parameters come from both, and the local ones take precedence.
 
-use crate::Guarantee::{Durability, Failover};
+use crate::Guarantee::{self, Durability, Failover};
 use crate::Impact::{Rejected, Undetermined, Violates, Warning};
 use crate::analysis::on_off;
 use crate::catalog::Kind;
@@ -245,7 +245,9 @@ fn timeouts(analysis: &mut Analysis, prefix: &str) {
             value.parse::<f64>().unwrap_or_else(|_| {
                 let message =
                     format!("{} is not a number, so Patroni cannot apply the dynamic configuration", quote(&value));
-                analysis.report(Rejected, &key, message, "Use a number of seconds without a unit");
+                for guarantee in Guarantee::ALL {
+                    analysis.report(Undetermined(guarantee), &key, &message, "Use a number of seconds without a unit");
+                }
                 default
             })
         });

@@ -144,7 +144,7 @@ fn patroni() {
             "failover:bootstrap.dcs.synchronous_mode warning:synchronous_mode",
         ),
         ("    ttl: 20", "warning:bootstrap.dcs.ttl"),
-        ("    ttl: 30s", "rejected:bootstrap.dcs.ttl"),
+        ("    ttl: 30s", "durability?:bootstrap.dcs.ttl failover?:bootstrap.dcs.ttl"),
         ("    standby_cluster: {host: db}", "failover?:bootstrap.dcs.synchronous_mode"),
         ("postgresql:\n  parameters:\n    <<: *parameters\n    FSYNC: off", "durability:FSYNC"),
         ("postgresql:\n  parameters:\n    synchronous_commit: local", "failover:synchronous_commit"),
