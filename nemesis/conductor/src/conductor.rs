@@ -61,6 +61,8 @@ pub struct InForce {
     step: Step,
     /// How long it stays; `None` of one that stays until it is healed on purpose.
     lasts: Option<u64>,
+    /// When it is due to be healed. Set when it is applied, if it has a duration.
+    due: Option<u64>,
     /// What was wrong before it was applied.
     before: Vec<String>,
     /// It is to be healed as soon as it is in force.
@@ -83,6 +85,11 @@ enum Step {
 }
 
 impl InForce {
+    /// When the fault is due to be healed: its duration after it was applied, however long verification takes.
+    pub fn due(&self) -> Option<u64> {
+        self.due
+    }
+
     /// Whether it has been done and not been undone.
     pub fn is_standing(&self) -> bool {
         (Step::Applied..=Step::Undoing).contains(&self.step)
@@ -259,6 +266,7 @@ impl Conductor {
             undone_at: 0,
             step: Step::Applying,
             lasts,
+            due: None,
             before: Vec::new(),
             unwanted: false,
             awaiting: Vec::new(),
@@ -284,6 +292,17 @@ impl Conductor {
         orders
     }
 
+    /// Records a fault whose time the main phase never reached. It gets evidence but no fault events: nothing
+    /// happened at any time, and fault events are part of a simulated run's trace hash.
+    fn never_due(&mut self, place: usize) -> [Order; 2] {
+        let Planned { timed, fate, .. } = &mut self.planned[place];
+        *fate = Fate::GivenUp;
+        let (fault, kind) = (timed.number, timed.fault.kind().name());
+        let what = format!("{kind}: not injected: it was due at {:?}, but the main phase ended earlier", timed.at);
+        let evidence = Evidence { fault, stage: Stage::Start, proven: false, what, measured: Default::default() };
+        [Order::Evidence(evidence), Order::GaveUp { kind }]
+    }
+
     /// The world can't do what was ordered, and has done nothing.
     pub fn refused(&mut self, number: u64, why: &str, now: u64) -> Vec<Order> {
         self.in_force.retain(|one| one.number != number || one.step != Step::Applying);
@@ -298,6 +317,7 @@ impl Conductor {
         let Some(one) = self.at(number, Step::Applying) else { return Vec::new() };
         one.before = before;
         one.step = Step::Applied;
+        one.due = one.lasts.map(|lasts| now.saturating_add(lasts));
         let event = one.event(Stage::Start);
         let mut orders = self.turns(number, Turn::Starts, now);
         orders.extend([event, Order::Measure { number, stage: Stage::Start }]);
@@ -317,8 +337,8 @@ impl Conductor {
         let mut orders = vec![Order::Evidence(evidence)];
         if stage == Stage::Start {
             one.step = Step::Standing;
-            let wait = |lasts| Order::Wait { at: now.saturating_add(lasts), wake: Wake::Ends { number } };
-            let (unwanted, wait) = (one.unwanted, one.lasts.map(wait));
+            let wait = |due: u64| Order::Wait { at: due.max(now), wake: Wake::Ends { number } };
+            let (unwanted, wait) = (one.unwanted, one.due.map(wait));
             if unwanted { orders.extend(self.heal(number)) } else { orders.extend(wait) }
         } else {
             self.in_force.retain(|one| one.number != number);
@@ -326,6 +346,13 @@ impl Conductor {
             orders.extend(self.operator());
         }
         orders
+    }
+
+    /// The verified fault that is due to be healed first: its due time and its number. A world whose probes take
+    /// time interrupts them then and calls [`heal`](Self::heal).
+    pub fn next_heal(&self) -> Option<(u64, u64)> {
+        let verified = self.in_force.iter().filter(|one| one.step == Step::Standing);
+        verified.filter_map(|one| Some((one.due?, one.number))).min()
     }
 
     /// The fault with this number, if it has come so far.
@@ -407,9 +434,8 @@ impl Conductor {
         self.strikes(number).map(wait).into_iter().collect()
     }
 
-    /// The main phase is over: nothing is injected any more, and faults that still wait are on
-    /// record as not injected. Those that belong to times that the run never reached are not, nor are those
-    /// that a plan can spare: it is as if it had ended a fault sooner.
+    /// Ends the main phase. Every fault that is still pending is recorded as not injected, except those that a
+    /// plan can spare: the plan could as well have drawn one fault less.
     /// With `hold`, the nodes that are not healed first are kept away: before anything is
     /// [healed](Self::heal_all), so that they are never there in between.
     pub fn main_over(&mut self, hold: bool, now: u64) -> Vec<Order> {
@@ -427,6 +453,10 @@ impl Conductor {
                     "the nemesis was busy until the main phase was over".into()
                 }
                 (Fate::Comes { .. }, Some(_), _) => "the main phase was over before its time came".into(),
+                (Fate::Comes { .. }, None, None) => {
+                    orders.extend(self.never_due(place));
+                    continue;
+                }
                 _ => continue,
             };
             orders.extend(self.give_up(place, &why, now));

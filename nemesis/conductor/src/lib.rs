@@ -9,7 +9,8 @@
 //! It is pure and deterministic. It has no clock: times are nanoseconds of whatever clock the world
 //! goes by, and to wait is an order like any other, whose [`Wake`] comes back when the time has.
 //! Orders are to be obeyed one after the other, and what follows from obeying one comes before the
-//! next. A world in which that takes time (probes need some) lets nobody in between.
+//! next. A world in which that takes time (probes need some) lets nobody in between, except to
+//! heal a fault that is [due](Conductor::next_heal).
 //!
 //! The life of a fault:
 //!
