@@ -1,5 +1,7 @@
 //! Harm of disks: what is wrong with the file system under a process's data directory.
 
+mod power;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +11,11 @@ use duress_seed::Seed;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+pub use power::{LossReport, LostChange, LostPath, Model, PowerCut};
+
+/// A slow disk delays each call of a [probe](Disk::probe) by at most this long, so that a long stall can be
+/// verified while it lasts.
+pub const MAX_PROBE_DELAY: Duration = Duration::from_millis(20);
 
 /// Makes disks that fail on demand.
 pub trait Disks: Send + Sync {
@@ -39,6 +46,38 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// # Errors
     /// If it can't be done.
     fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error>;
+
+    /// Like [`power_loss`](Disk::power_loss), with more options and a report of the affected paths.
+    ///
+    /// # Errors
+    /// If the disk fails or does not support the options.
+    fn cut_power(&self, cut: PowerCut) -> Result<LossReport, Error> {
+        if cut.reorder {
+            return Err(Error::failed("the disks of this backend do not support `reorder`"));
+        }
+        self.power_loss(cut.torn.then_some(Seed(cut.seed))).map(LossReport::from)
+    }
+
+    /// Selects a durability model other than the disk's default.
+    ///
+    /// # Errors
+    /// If the disk does not support the model.
+    fn set_model(&self, _model: Model) -> Result<(), Error> {
+        Err(Error::failed("the disks of this backend do not support `model`"))
+    }
+
+    /// Makes everything written so far durable. Called once, before the workload starts.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    fn checkpoint(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// How many calls of programs have tried to write, resize, create, rename or remove a file since the mount.
+    fn modifications(&self) -> u64 {
+        self.counters().writes
+    }
 
     /// Whether its whole machine has lost power with it, and is not up again. It can't be asked until then.
     fn is_off(&self) -> bool {

@@ -193,6 +193,7 @@ async fn phases(
         };
         tested?;
     }
+    nemesis.prepare_disks().await?;
 
     enter(recorder, &progress, Phase::Main);
     let cpu = (cluster.site.cpu_time(), cluster.cpu_times().1);

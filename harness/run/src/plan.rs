@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use duress_backend::Places;
 use duress_conductor::Course;
+use duress_fault::{DiskModel, Fault};
 use duress_history::Host;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -40,6 +41,15 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The durability model that the schedule's power losses select.
+    pub(crate) fn disk_model(&self) -> DiskModel {
+        let selected = self.course.schedule.iter().find_map(|timed| match timed.fault {
+            Fault::Hosts { harm, .. } => harm.disk_model(),
+            Fault::Links { .. } => None,
+        });
+        selected.unwrap_or_default()
+    }
+
     /// Whether its schedule does anything to disks.
     pub(crate) fn harms_disks(&self) -> bool {
         self.course.schedule.iter().any(|timed| needs_disk(&timed.fault))

@@ -58,7 +58,7 @@ fn schedule() -> Schedule {
         host(HostHarm::Clock { clocks: Clocks::Wall, change: ClockChange::Jump(1) }),
         host(HostHarm::Stop),
         host(HostHarm::Disk(DiskHarm::Full)),
-        host(HostHarm::PowerLoss { torn: false }),
+        host(HostHarm::power_loss(false)),
     ];
     let timed = |(number, fault)| Timed::new(number as u64, Duration::ZERO, Duration::from_secs(1), fault);
     Schedule::new(faults.into_iter().enumerate().map(timed).collect())

@@ -316,6 +316,10 @@ impl Surroundings<'_> {
                 let problem = field.problem(format!("{} is empty", field.path));
                 return Err(problem.suggest("leave it out for what is typical"));
             }
+            harms::check_one_model(effects.iter().filter_map(|effect| match effect {
+                Effect::Hosts(harm) => Some((*harm, &field)),
+                Effect::Links(_) => None,
+            }))?;
             measures.insert(*kind, effects);
         }
         Ok(measures)

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use duress_fault::{Checksum, ClockChange, Clocks, DiskHarm, Effect, HostHarm, Kind, LinkHarm, Nanos, Shape, Share};
+use duress_fault::{
+    Checksum, ClockChange, Clocks, DiskHarm, DiskModel, Effect, HostHarm, Kind, LinkHarm, Nanos, Shape, Share,
+};
 use duress_plug::duration;
 use serde_yaml::Value;
 
@@ -23,6 +25,7 @@ const MAX_JUMP: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 const SHAPES: &[(&str, Shape)] =
     &[("constant", Shape::Constant), ("uniform", Shape::Uniform), ("normal", Shape::Normal), ("pareto", Shape::Pareto)];
 const CHECKSUMS: &[(&str, Checksum)] = &[("wrong", Checksum::Wrong), ("right", Checksum::Right)];
+const MODELS: &[(&str, DiskModel)] = &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)];
 const CLOCKS: &[(&str, Clocks)] = &[("wall", Clocks::Wall), ("monotonic", Clocks::Monotonic), ("all", Clocks::All)];
 
 /// An example of the keys of a kind that needs some; nothing if it needs none.
@@ -96,8 +99,12 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         }
         Kind::ClockFreeze => keys.clock(ClockChange::Freeze)?,
         Kind::PowerLoss => {
-            let torn = keys.fields.get("torn").map_or(Ok(false), |field| field.flag())?;
-            Effect::Hosts(HostHarm::PowerLoss { torn })
+            let [torn, reorder, model] = ["torn", "reorder", "model"].map(|key| keys.fields.get(key));
+            Effect::Hosts(HostHarm::PowerLoss {
+                torn: torn.map_or(Ok(false), |field| field.flag())?,
+                reorder: reorder.map_or(Ok(false), |field| field.flag())?,
+                model: model.map_or(Ok(DiskModel::default()), |field| field.choice(MODELS))?,
+            })
         }
         Kind::SlowDisk => disk(DiskHarm::Slow(keys.must("by")?.duration(MS..=MAX_DELAY)?)),
         Kind::FullDisk => disk(DiskHarm::Full),
@@ -108,6 +115,16 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         Kind::ReadError => disk(DiskHarm::ReadError),
         Kind::Byzantine => Effect::Hosts(HostHarm::Lie(keys.share()?)),
         Kind::Adversary => Effect::Hosts(HostHarm::Stall(keys.must("by")?.duration(MS..=MAX_DELAY)?)),
+    })
+}
+
+/// Refuses power losses that name different disk models: a disk has one model for the whole run.
+pub(crate) fn check_one_model<'a>(faults: impl IntoIterator<Item = (HostHarm, &'a Field<'a>)>) -> Result<(), Problem> {
+    let mut models = faults.into_iter().filter_map(|(harm, field)| Some((harm.disk_model()?, field)));
+    let Some((first, _)) = models.next() else { return Ok(()) };
+    models.find(|(model, _)| *model != first).map_or(Ok(()), |(_, field)| {
+        let problem = field.problem("the power losses mix the disk models ext4 (the default) and posix");
+        Err(problem.suggest("give every power-loss of the scenario the same `model`"))
     })
 }
 
@@ -306,7 +323,12 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
                 keys.push(("clocks", name_of(CLOCKS, clocks)));
                 keys
             }
-            HostHarm::PowerLoss { torn } => vec![("torn", (*torn).into())],
+            HostHarm::PowerLoss { torn, reorder, model } => {
+                let mut keys = vec![("torn", (*torn).into())];
+                keys.extend(reorder.then(|| ("reorder", true.into())));
+                keys.extend((*model != DiskModel::default()).then(|| ("model", name_of(MODELS, model))));
+                keys
+            }
             HostHarm::Disk(DiskHarm::Slow(by)) | HostHarm::Stall(by) => vec![("by", time(*by))],
             HostHarm::Disk(_) => Vec::new(),
         },

@@ -26,6 +26,10 @@ pub(crate) fn read(field: &Field<'_>, around: &Surroundings<'_>) -> Result<Vec<T
     for item in field.list("a list of timed faults", MAX_FAULTS)? {
         script.entry(&item)?;
     }
+    crate::harms::check_one_model(script.faults.iter().filter_map(|(timed, field)| match timed.fault {
+        duress_fault::Fault::Hosts { harm, .. } => Some((harm, field)),
+        duress_fault::Fault::Links { .. } => None,
+    }))?;
     script.resolve()
 }
 

@@ -293,7 +293,14 @@ fn every_kind_of_fault_is_said_and_read() {
         ("bandwidth: {grudge: halves, rate: 64kbit}", links(LinkHarm::Bandwidth { rate: 64_000 })),
         ("reset: halves", links(LinkHarm::Reset)),
         ("memory: {who: n1, headroom: 8MB}", Fault::Hosts { who: n1(), harm: HostHarm::Memory { headroom: 8 << 20 } }),
-        ("power-loss: n1", Fault::Hosts { who: n1(), harm: HostHarm::PowerLoss { torn: false } }),
+        (
+            "power-loss: {who: n1, reorder: true, model: posix}",
+            Fault::Hosts {
+                who: n1(),
+                harm: HostHarm::PowerLoss { torn: false, reorder: true, model: duress_fault::DiskModel::Posix },
+            },
+        ),
+        ("power-loss: n1", Fault::Hosts { who: n1(), harm: HostHarm::power_loss(false) }),
         ("clock-jump: {who: n1, by: -500ms}", clock(Clocks::Wall, ClockChange::Jump(-500_000_000))),
         ("clock-rate: {who: n1, by: 2x, clocks: all}", clock(Clocks::All, ClockChange::Rate(1_000_000))),
         ("clock-rate: {who: n1, by: -200ppm}", clock(Clocks::Wall, ClockChange::Rate(-200))),

@@ -282,6 +282,32 @@ impl Disk {
         self.read_back(&bytes, logs);
     }
 
+    /// How many unsynced appends precede the first unsynced rewrite.
+    fn pending_appends(&self) -> usize {
+        self.pending.iter().take_while(|write| matches!(write, Write::Append(_))).count()
+    }
+
+    /// Whether there is an earlier unsynced record to lose and a later one to keep.
+    pub(crate) fn can_reorder(&self) -> bool {
+        self.truth.is_none() && self.pending_appends() >= 2
+    }
+
+    /// A power loss in which one unsynced record reads as zeros while the later ones reached the disk. With
+    /// `torn`, the second half of the last record is missing too. Requires [`can_reorder`](Self::can_reorder).
+    pub(crate) fn reorder(&mut self, torn: bool, place: Decision, logs: &mut dyn Logs) {
+        let (first, appends) = (self.log.len(), self.pending_appends());
+        self.settle(appends, logs);
+        self.forget_life(logs);
+        let (mut bytes, starts) = self.bytes(logs);
+        let lost = first + place.below(appends as u64 - 1) as usize;
+        bytes[starts[lost]..starts[lost + 1]].fill(0);
+        if torn {
+            bytes.truncate(starts[first + appends - 1].midpoint(bytes.len()));
+        }
+        self.left = Left::Torn;
+        self.read_back(&bytes, logs);
+    }
+
     /// A bit of something that had been durable flips.
     pub(crate) fn corrupt(&mut self, decision: Decision, logs: &mut dyn Logs) {
         let (mut bytes, _) = self.bytes(logs);
@@ -459,6 +485,22 @@ mod tests {
     fn sync(disk: &mut Disk, logs: &mut Numbers) {
         disk.sync();
         disk.synced(logs);
+    }
+
+    #[test]
+    fn reordering_leaves_a_hole_in_front_of_later_records() {
+        for seed in 0..20 {
+            let (mut disk, mut logs) = (Disk::default(), Numbers::default());
+            disk.append(logs.hold(1));
+            sync(&mut disk, &mut logs);
+            disk.append(logs.hold(2));
+            assert!(!disk.can_reorder());
+            (3..=4).for_each(|number| disk.append(logs.hold(number)));
+            disk.reorder(seed % 2 == 0, Seed(seed).decide(&[]), &mut logs);
+            let (left, records) = start(&mut disk, &mut logs);
+            assert_eq!(left, Left::Torn);
+            assert!(matches!(records.as_deref(), Some([1] | [1, 2])), "{records:?}");
+        }
     }
 
     /// Writes at random, with records that tell their number, then loses power or the process at

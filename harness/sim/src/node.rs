@@ -19,6 +19,8 @@ pub(crate) enum Death {
     PowerLoss {
         /// Some of that may survive.
         torn: bool,
+        /// Later records may survive while an earlier one is lost.
+        reorder: bool,
     },
 }
 
@@ -148,7 +150,8 @@ impl Running<'_> {
         };
         let disk = &mut self.s.nodes[usize::from(node)].disk;
         match death {
-            Death::PowerLoss { torn: false } => disk.power_loss(self.fleet),
+            Death::PowerLoss { torn, reorder: true } if disk.can_reorder() => disk.reorder(torn, place, self.fleet),
+            Death::PowerLoss { torn: false, .. } => disk.power_loss(self.fleet),
             Death::Killed if !power => disk.kill(how, self.fleet),
             _ => disk.tear(how, place, self.fleet),
         }

@@ -37,8 +37,8 @@ fn paxos_stands_disks_that_fail_and_power_that_is_lost() {
             let who = [Selector::One, Selector::Minority, Selector::All];
             let who = who[decide(number, 0).below(3) as usize].clone();
             let harm = match decide(number, 1).below(8) {
-                0 => HostHarm::PowerLoss { torn: false },
-                1 => HostHarm::PowerLoss { torn: true },
+                0 => HostHarm::power_loss(false),
+                1 => HostHarm::power_loss(true),
                 2 => HostHarm::Disk(DiskHarm::ReadOnly),
                 3 => HostHarm::Disk(DiskHarm::SyncFails),
                 4 => HostHarm::Disk(DiskHarm::ReadError),
@@ -62,7 +62,7 @@ fn disks_that_all_lie_lose_what_was_acknowledged_when_the_power_fails() {
     let mut lost = 0;
     for seed in 0..10 {
         let lies = timed(1, 300, 2000, Selector::All, HostHarm::Disk(DiskHarm::SyncLies));
-        let power = timed(2, 1500, 200, Selector::All, HostHarm::PowerLoss { torn: false });
+        let power = timed(2, 1500, 200, Selector::All, HostHarm::power_loss(false));
         let (_, results) = run(seed, 3, vec![lies.clone(), power.clone()]);
         lost += u64::from(results.verdict == Verdict::Invalid);
         // Neither does harm without the other.

@@ -125,6 +125,21 @@ fn a_trigger_that_never_fires_leaves_its_fault_unproven() {
 }
 
 #[test]
+fn a_fault_that_the_run_never_reaches_makes_it_unknown() {
+    let mut plan = plan(1, 3);
+    plan.course.max_operations = 20;
+    plan.course.schedule = vec![timed(1, 0, 1, Fault::pause(Selector::One), None)];
+    let without = paxos_run(&plan);
+    plan.course.schedule.push(timed(2, 4000, 500, Fault::crash(Selector::One), None));
+    let run = paxos_run(&plan);
+    assert_eq!(run.trace_hash, without.trace_hash);
+    let results = judge(&run, &register_options(), true);
+    let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("it is checked");
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert_eq!(report.coverage()[0].to_string(), "1 of 2 faults injected");
+}
+
+#[test]
 fn leaving_out_a_triggered_fault_leaves_the_others_alone() {
     let mut plan = plan(8, 5);
     plan.course.schedule = vec![

@@ -177,7 +177,7 @@ fn what_was_acknowledged_survives_a_power_loss_of_all_nodes() {
                 number,
                 Duration::from_millis(at),
                 Duration::from_millis(100),
-                Fault::Hosts { who: Selector::All, harm: HostHarm::PowerLoss { torn: true } },
+                Fault::Hosts { who: Selector::All, harm: HostHarm::power_loss(true) },
             )
         };
         plan.course.schedule = vec![power(1, 700), power(2, 1900)];
@@ -200,7 +200,7 @@ fn a_power_loss_tears_records_and_a_start_finds_out() {
                     n,
                     Duration::from_millis(300 * n + 100),
                     Duration::from_millis(50),
-                    Fault::Hosts { who: Selector::One, harm: HostHarm::PowerLoss { torn: true } },
+                    Fault::Hosts { who: Selector::One, harm: HostHarm::power_loss(true) },
                 )
             })
             .collect();

@@ -5,7 +5,7 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_conductor::{Departure, HeldBack, Order, Standing, UNSCHEDULED};
+use duress_conductor::{Departure, Found, HeldBack, NodeSight, Order, Sight, Standing, UNSCHEDULED, Wake};
 use duress_fault::{
     Effect, Fault, Grudge, HostHarm, Kind, Leeway, LinkHarm, Part, Plan, Selector, Share, Timed, Trigger, Turn,
 };
@@ -34,7 +34,7 @@ fn fault() -> impl Strategy<Value = Fault> {
         Just(HostHarm::Suspend),
         Just(HostHarm::Slow(Share::percent(10))),
         Just(HostHarm::CrashLoop { every: Duration::from_millis(100) }),
-        Just(HostHarm::PowerLoss { torn: false }),
+        Just(HostHarm::power_loss(false)),
     ];
     let links = prop_oneof![Just(Grudge::Halves), Just(Grudge::PrimaryAlone), Just(Grudge::SingleLink)];
     prop_oneof![
@@ -127,15 +127,13 @@ fn check(world: &World) -> Result<(), TestCaseError> {
         if applied.contains(number) || *number > UNSCHEDULED {
             prop_assert_eq!(&words[..], &whole[..], "fault {}", number);
         } else {
-            prop_assert_eq!(&words[..], &given_up[..], "fault {}", number);
+            prop_assert!(words == given_up || words == given_up[2..], "fault {number}: {words:?}");
             prop_assert!(told.iter().all(|(what, _, proven)| *what == "event" || !proven));
         }
     }
-    // Everything that waits for something, or whose time comes in the main phase, is heard of.
+    // Every scripted fault is on record, whether or not it was injected.
     for timed in &world.faults {
-        if timed.when.is_some() {
-            prop_assert!(told.contains_key(&timed.number), "nothing is said of {}", timed.number);
-        }
+        prop_assert!(told.contains_key(&timed.number), "fault {} is not on record", timed.number);
     }
     Ok(())
 }
@@ -260,7 +258,25 @@ fn a_fault_that_was_due_and_never_looked_at_is_on_record() {
     let mut world = World::quiet(vec![crash(1), crash(3)], 1);
     world.begin();
     world.records = world.conductor.main_over(false, 2_000_000_000);
-    assert_eq!(not_injected(&world), [(1, "crash: not injected: the nemesis was busy until the main phase was over")]);
+    let busy = (1, "crash: not injected: the nemesis was busy until the main phase was over");
+    let never_due = (3, "crash: not injected: it was due at 3s, but the main phase ended earlier");
+    assert_eq!(not_injected(&world), [busy, never_due]);
+}
+
+#[test]
+fn slow_verification_does_not_postpone_the_heal() {
+    let mut conductor = World::quiet(Vec::new(), 1).conductor;
+    let sight = Sight { nodes: vec![NodeSight { runs: true, leads: None }; 5], holder: None };
+    for (number, verified, healed) in [(1, 150, 400), (2, 900, 900)] {
+        conductor.add(number, Fault::pause(Selector::One), Duration::from_nanos(300), 0);
+        conductor.choose(number, &sight, 0);
+        conductor.applied(number, Vec::new(), 100);
+        let orders = conductor.measured(number, Stage::Start, Found::default(), verified);
+        assert_eq!(orders.last(), Some(&Order::Wait { at: healed, wake: Wake::Ends { number } }));
+    }
+    assert_eq!(conductor.next_heal(), Some((400, 1)));
+    conductor.heal(1);
+    assert_eq!(conductor.next_heal(), Some((400, 2)));
 }
 
 #[test]

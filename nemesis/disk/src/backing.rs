@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, open, openat, renameat};
-use nix::sys::stat::{Mode, mkdirat};
+use nix::sys::stat::{FchmodatFlags, Mode, SFlag, fchmodat, mkdirat, mknodat};
 use nix::sys::statvfs::{Statvfs, fstatvfs};
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 
@@ -92,8 +92,20 @@ impl Backing {
     }
 
     /// Makes a directory.
-    pub(crate) fn make_directory(&self, path: &Path) -> nix::Result<()> {
-        mkdirat(&self.root, path, Mode::from_bits_truncate(0o755))
+    pub(crate) fn make_directory(&self, path: &Path, mode: u32) -> nix::Result<()> {
+        mkdirat(&self.root, path, Mode::S_IRWXU)?;
+        self.permit_directory(path, mode)
+    }
+
+    /// Sets a directory's permissions, but never so that its owner can't use it.
+    pub(crate) fn permit_directory(&self, path: &Path, mode: u32) -> nix::Result<()> {
+        let mode = Mode::from_bits_truncate(mode) | Mode::S_IRWXU;
+        fchmodat(&self.root, &Path::new(".").join(path), mode, FchmodatFlags::FollowSymlink)
+    }
+
+    /// Makes a socket or a named pipe.
+    pub(crate) fn make_special(&self, path: &Path, file_type: u32, mode: u32) -> nix::Result<()> {
+        mknodat(&self.root, path, SFlag::from_bits_truncate(file_type), Mode::from_bits_truncate(mode), 0)
     }
 
     /// Makes a symbolic link.

@@ -2,14 +2,22 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use duress_seed::Seed;
+use nix::fcntl::{FallocateFlags, fallocate};
 
 use crate::overlay::Overlay;
 
 /// Disks write this many bytes whole or not at all.
 pub(crate) const SECTOR: u64 = 512;
+
+/// The kernel writes data back in pages of this many bytes.
+pub(crate) const PAGE: u64 = 4096;
+
+/// A file keeps at most this many unsynced holes. Beyond that they become durable.
+const MAX_HOLES: usize = 1024;
 
 /// No file may be longer, in bytes.
 pub(crate) const MAX_LENGTH: u64 = 1 << 40;
@@ -24,6 +32,10 @@ pub(crate) struct Content {
     durable: u64,
     /// So much of what is durable has not been cut off since.
     base: u64,
+    /// The length that the latest unsynced truncation or allocation set; zero if there is none.
+    allocated: u64,
+    /// Unsynced holes in the durable content.
+    holes: Vec<Range<u64>>,
     /// Written, not synced.
     dirty: Overlay,
     /// A sync of it failed. Programs still see it, but no later sync tries again: Linux takes such
@@ -54,7 +66,12 @@ impl Content {
 
     /// Whether a sync would change what is durable.
     pub(crate) fn is_dirty(&self) -> bool {
-        self.dirty.bytes() > 0 || self.size != self.durable || self.base < self.durable
+        self.dirty.bytes() > 0 || self.is_resized() || !self.holes.is_empty()
+    }
+
+    /// Whether the file has grown or was truncated since its last sync.
+    pub(crate) fn is_resized(&self) -> bool {
+        self.size != self.durable || self.base < self.durable
     }
 
     /// Up to `length` bytes at `offset`, as programs see them.
@@ -63,6 +80,10 @@ impl Content {
         let mut out = vec![0; length as usize];
         let visible = self.base.saturating_sub(offset).min(length);
         object.read_exact_at(&mut out[..visible as usize], offset)?;
+        for hole in &self.holes {
+            let place = |at: u64| (at.clamp(offset, offset + length) - offset) as usize;
+            out[place(hole.start)..place(hole.end)].fill(0);
+        }
         self.stale.read(offset, &mut out);
         self.dirty.read(offset, &mut out);
         Ok(out)
@@ -83,15 +104,63 @@ impl Content {
         self.dirty.cut(size, u64::MAX);
         self.stale.cut(size, u64::MAX);
         self.base = self.base.min(size);
-        self.size = size;
+        (self.size, self.allocated) = (size, size);
     }
 
-    /// Makes it durable, but for what an earlier sync failed to.
-    pub(crate) fn sync(&mut self, object: &File) -> io::Result<()> {
+    /// Makes a range read as zeros, without changing the length.
+    pub(crate) fn punch(&mut self, object: &File, range: Range<u64>) -> io::Result<()> {
+        self.dirty.cut(range.start, range.end);
+        self.stale.cut(range.start, range.end);
+        if range.start < self.base {
+            self.holes.push(range.start..range.end.min(self.base));
+        }
+        if self.holes.len() > MAX_HOLES { self.commit_length(object) } else { Ok(()) }
+    }
+
+    /// Makes truncations, allocations and holes durable, but no data.
+    pub(crate) fn commit_length(&mut self, object: &File) -> io::Result<()> {
         if self.base < self.durable {
             object.set_len(self.base)?;
             self.durable = self.base;
         }
+        for hole in std::mem::take(&mut self.holes) {
+            zero(object, hole.start..hole.end.min(self.base))?;
+        }
+        if self.allocated > self.durable {
+            object.set_len(self.allocated)?;
+            (self.durable, self.base) = (self.allocated, self.allocated);
+        }
+        self.allocated = 0;
+        Ok(())
+    }
+
+    /// Makes the unsynced data of the pages that `survives` selects durable. Returns how many bytes that is.
+    pub(crate) fn keep_pages(&mut self, object: &File, survives: impl Fn(u64) -> bool) -> io::Result<u64> {
+        let pages = |(offset, data): (u64, &[u8])| {
+            let end = offset + data.len() as u64;
+            (offset / PAGE..end.div_ceil(PAGE)).map(move |page| (page * PAGE).max(offset)..((page + 1) * PAGE).min(end))
+        };
+        let kept: Vec<Range<u64>> =
+            self.dirty.ranges().flat_map(pages).filter(|at| survives(at.start / PAGE)).collect();
+        if !kept.is_empty() {
+            // Otherwise new data would appear among old data that a truncation had removed.
+            self.commit_length(object)?;
+        }
+        // From the end, so that each cut is cheap.
+        for range in kept.iter().rev() {
+            let mut data = vec![0; (range.end - range.start) as usize];
+            self.dirty.read(range.start, &mut data);
+            object.write_all_at(&data, range.start)?;
+            self.dirty.cut(range.start, range.end);
+            self.durable = self.durable.max(range.end);
+            self.base = self.durable;
+        }
+        Ok(kept.iter().map(|range| range.end - range.start).sum())
+    }
+
+    /// Makes it durable, but for what an earlier sync failed to.
+    pub(crate) fn sync(&mut self, object: &File) -> io::Result<()> {
+        self.commit_length(object)?;
         for (offset, data) in self.dirty.ranges() {
             object.write_all_at(data, offset)?;
         }
@@ -133,6 +202,7 @@ impl Content {
     /// not.
     pub(crate) fn tear(&mut self, object: &File, offset: u64, length: u64, seed: Seed) -> io::Result<(u64, u64)> {
         let data = self.read(object, offset, length)?;
+        self.commit_length(object)?;
         let lost = self.forget();
         if data.is_empty() {
             return Ok((lost, 0));
@@ -162,11 +232,22 @@ impl Content {
 
     /// Whether a sync would replace the durable byte at this place, or cut it off.
     pub(crate) fn replaces(&self, at: u64) -> bool {
-        at >= self.base || self.dirty.covers(at)
+        at >= self.base || self.dirty.covers(at) || self.holes.iter().any(|hole| hole.contains(&at))
     }
 
     /// Whether the byte at this place that programs see is the durable one.
     pub(crate) fn shows(&self, at: u64) -> bool {
-        at < self.base && !self.dirty.covers(at) && !self.stale.covers(at)
+        !self.replaces(at) && !self.stale.covers(at)
     }
+}
+
+/// Zeroes a range of an object, by punching a hole if its file system can.
+fn zero(object: &File, range: Range<u64>) -> io::Result<()> {
+    let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+    if range.is_empty() || fallocate(object, flags, range.start as i64, (range.end - range.start) as i64).is_ok() {
+        return Ok(());
+    }
+    let zeros = [0; PAGE as usize];
+    let end = range.end;
+    range.step_by(zeros.len()).try_for_each(|at| object.write_all_at(&zeros[..(end - at).min(PAGE) as usize], at))
 }

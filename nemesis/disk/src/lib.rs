@@ -6,28 +6,32 @@
 //! the second. [`Conditions`] say what is wrong meanwhile, and [`Counters`] what came of it, which
 //! is the evidence.
 //!
-//! What is durable is what POSIX promises and no more: the content of a file when the file was
-//! synced, its name when the directory was. Renames are atomic, permissions and owners durable at
-//! once. Nothing goes through the kernel's page cache but what programs map into their memory.
+//! A [`Model`] decides when a change becomes durable: like ext4, or only as POSIX guarantees. Renames
+//! are atomic; permissions and owners are durable at once. Since Linux 6.6 only mapped files go through
+//! the kernel's page cache; on older kernels all files do, write-through.
 //!
-//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; files, directories and
-//! symbolic links only; no extended attributes; holes are filled. The backing directory itself is
-//! never synced: a real power loss is not what this protects from.
+//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no
+//! extended attributes. The backing directory itself is never synced, so it does not survive a real
+//! power loss.
 //!
 //! It must not know who uses the disk, nor when and why it fails.
 
 mod apart;
 mod backing;
 mod content;
+mod delay;
 mod error;
+mod intercept;
 mod mount;
 mod overlay;
 mod server;
 mod tree;
 mod volume;
+mod wire;
 
 pub use apart::apart;
 pub use error::DiskError;
+pub use intercept::intercept_syncs;
 pub use mount::{DEVICE, Disk, device};
 pub use tree::OWN_PREFIX;
-pub use volume::{Conditions, Counters, Flip, Loss, Syncs};
+pub use volume::{Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs};

@@ -10,12 +10,14 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use duress_seed::Seed;
-use fuser::{BackgroundSession, INodeNo, Notifier, Session, SessionACL};
+use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
-use crate::DiskError;
-use crate::server::{Late, Server, lock};
-use crate::volume::{Conditions, Counters, Flip, Loss, Volume};
+use crate::delay::Delays;
+use crate::server::{Server, Shared};
+use crate::tree::ROOT;
+use crate::volume::{Conditions, Counters, Flip, Loss, LossReport, Model, PowerCut, Volume};
+use crate::{DiskError, wire};
 
 /// The device by which the kernel is served.
 pub const DEVICE: &str = "/dev/fuse";
@@ -30,10 +32,9 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Disk {
     directory: PathBuf,
-    volume: Arc<Mutex<Option<Volume>>>,
-    notifier: Notifier,
+    shared: Arc<Shared>,
     /// The threads that serve it.
-    threads: Mutex<Option<(BackgroundSession, JoinHandle<()>)>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 /// Opens the device, which is all that tells whether a user may serve file systems.
@@ -58,9 +59,21 @@ impl Disk {
     /// # Errors
     /// If the device can't be used, the directory can't be read, or the mount is refused.
     pub fn mount(directory: &Path) -> Result<Disk, DiskError> {
+        Disk::mount_with(directory, false)
+    }
+
+    /// Like [`mount`](Disk::mount), but files go through the page cache on every kernel. [`mount`](Disk::mount)
+    /// does that only before Linux 6.6, where shared mappings require it.
+    ///
+    /// # Errors
+    /// As [`mount`](Disk::mount).
+    pub fn mount_cached(directory: &Path) -> Result<Disk, DiskError> {
+        Disk::mount_with(directory, true)
+    }
+
+    fn mount_with(directory: &Path, cached: bool) -> Result<Disk, DiskError> {
         let device = device()?;
-        let volume = Arc::new(Mutex::new(Some(Volume::open(directory)?)));
-        let (late, waiting) = mpsc::channel();
+        let volume = Mutex::new(Some(Volume::open(directory)?));
         let options = format!(
             "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
             device.as_raw_fd(),
@@ -70,24 +83,20 @@ impl Disk {
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some("duress-disk"), directory, Some("fuse.duress"), flags, Some(options.as_str()))
             .map_err(|errno| DiskError::io("mount a disk over", directory)(errno.into()))?;
-        let server = Server { volume: Arc::clone(&volume), late };
-        let started = Session::from_fd(server, device, SessionACL::All, fuser::Config::default())
-            .and_then(Session::spawn)
-            .and_then(|session| {
-                let late = thread::Builder::new().name("slow disk".into()).spawn(move || answer(&waiting))?;
-                Ok((session, late))
-            });
-        let (session, late) = match started {
-            Ok(started) => started,
-            Err(error) => {
-                // The kernel has said what is wrong; a mount that nobody serves is of no use.
-                let _ = umount2(directory, MntFlags::MNT_DETACH);
-                return Err(DiskError::io("serve a disk over", directory)(error));
-            }
-        };
-        let notifier = session.notifier();
-        let threads = Mutex::new(Some((session, late)));
-        Ok(Disk { directory: directory.to_path_buf(), volume, notifier, threads })
+        let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
+        let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
+        // If a thread fails to start, dropping the disk unmounts it.
+        let disk = Disk { directory: directory.to_path_buf(), shared, threads: Mutex::default() };
+        disk.spawn("disk", move || server.run())?;
+        disk.spawn("slow disk", move || delayed.delays.run())?;
+        Ok(disk)
+    }
+
+    fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), DiskError> {
+        let thread = thread::Builder::new().name(name.into()).spawn(work);
+        let thread = thread.map_err(|error| self.error("serve a disk over", error))?;
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner).push(thread);
+        Ok(())
     }
 
     /// Where it is mounted.
@@ -95,21 +104,69 @@ impl Disk {
         &self.directory
     }
 
-    /// Changes what is wrong with it, from the next call on.
+    /// Changes the fault conditions. If the disk becomes faster, calls that are waiting complete sooner too.
     pub fn set(&self, change: impl FnOnce(&mut Conditions)) {
-        if let Some(volume) = lock(&self.volume).as_mut() {
+        let mut reads_begin_to_fail = false;
+        if let Some(volume) = self.shared.lock().as_mut() {
+            // Background work that was due belongs to the old conditions. If it fails, so does the next request.
+            let _ = volume.tick(Instant::now());
+            let before = volume.conditions;
             change(&mut volume.conditions);
+            self.shared.delays.shorten(volume.conditions.slow);
+            // Dropping the cache waits for pending IO, which a stalled disk does not complete.
+            reads_begin_to_fail = volume.conditions.read_error && !before.read_error && before.slow.is_zero();
         }
+        if reads_begin_to_fail {
+            self.drop_cached_pages();
+        }
+    }
+
+    /// Selects the durability model.
+    pub fn set_model(&self, model: Model) {
+        if let Some(volume) = self.shared.lock().as_mut() {
+            volume.model = model;
+        }
+    }
+
+    /// Makes everything that programs have written durable, whatever the fault conditions are.
+    ///
+    /// # Errors
+    /// If the backing directory fails.
+    pub fn checkpoint(&self) -> Result<(), DiskError> {
+        self.drop_cached_pages();
+        self.with("write back", Volume::checkpoint).map(drop)
+    }
+
+    /// Does the work of a program's `syncfs` (with `can_fail`) or `sync`, which Linux does not pass on to a FUSE
+    /// server. Blocks while the disk is slow.
+    ///
+    /// # Errors
+    /// The error that the program's call returns.
+    pub fn sync_all(&self, can_fail: bool) -> Result<(), Errno> {
+        self.drop_cached_pages();
+        let (release, released) = mpsc::channel::<()>();
+        let result = self.shared.lock().as_mut().map_or(Err(Errno::EIO), |volume| {
+            self.shared.delays.hold(volume.delay(ROOT), move || drop(release));
+            volume.sync_all(can_fail)
+        });
+        // Returns when the sender is dropped.
+        let _ = released.recv();
+        result
+    }
+
+    /// How many calls of programs have tried to write, resize, create, rename or remove a file.
+    pub fn modifications(&self) -> u64 {
+        self.shared.lock().as_ref().map_or(0, |volume| volume.modifications)
     }
 
     /// What is wrong with it.
     pub fn conditions(&self) -> Conditions {
-        lock(&self.volume).as_ref().map(|volume| volume.conditions).unwrap_or_default()
+        self.shared.lock().as_ref().map(|volume| volume.conditions).unwrap_or_default()
     }
 
     /// What has happened on it.
     pub fn counters(&self) -> Counters {
-        lock(&self.volume).as_ref().map(|volume| volume.counters).unwrap_or_default()
+        self.shared.lock().as_ref().map(|volume| volume.counters).unwrap_or_default()
     }
 
     /// The durable content of a file, as it would be found after a power loss: `None` if it has no
@@ -128,13 +185,22 @@ impl Disk {
     /// # Errors
     /// If the backing directory fails.
     pub fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, DiskError> {
+        let cut = PowerCut { torn: torn.is_some(), reorder: false, seed: torn.map_or(0, |seed| seed.0) };
+        Ok(self.cut_power(cut)?.loss)
+    }
+
+    /// Like [`power_loss`](Disk::power_loss), with all options and a report of the affected paths.
+    ///
+    /// # Errors
+    /// If the backing directory fails.
+    pub fn cut_power(&self, cut: PowerCut) -> Result<LossReport, DiskError> {
         let lose = |volume: &mut Volume| {
-            let loss = volume.power_loss(torn)?;
-            Ok((loss, volume.tree.inodes.keys().copied().collect::<Vec<_>>()))
+            let report = volume.power_loss(cut)?;
+            Ok((report, volume.tree.inodes.keys().copied().collect::<Vec<_>>()))
         };
-        let (loss, inodes) = self.with("lose power on", lose)?.unwrap_or_default();
+        let (report, inodes) = self.with("lose power on", lose)?.unwrap_or_default();
         inodes.into_iter().for_each(|inode| self.forget(inode));
-        Ok(loss)
+        Ok(report)
     }
 
     /// Flips a bit of a durable byte in a file, both chosen by the seed. Nothing if there is none.
@@ -160,7 +226,7 @@ impl Disk {
 
     /// Whether there is a flipped bit that is neither mended nor overwritten.
     pub fn is_damaged(&self) -> bool {
-        lock(&self.volume).as_ref().is_some_and(Volume::is_damaged)
+        self.shared.lock().as_ref().is_some_and(Volume::is_damaged)
     }
 
     /// Does something to the volume, unless it is closed.
@@ -169,7 +235,7 @@ impl Disk {
         doing: &'static str,
         work: impl FnOnce(&mut Volume) -> nix::Result<T>,
     ) -> Result<Option<T>, DiskError> {
-        let done = lock(&self.volume).as_mut().map(work).transpose();
+        let done = self.shared.lock().as_mut().map(work).transpose();
         done.map_err(|errno| self.error(doing, errno.into()))
     }
 
@@ -179,19 +245,14 @@ impl Disk {
     /// # Errors
     /// If the backing directory fails, or the mount is not where it was.
     pub fn unmount(&self) -> Result<(), DiskError> {
-        let Some(volume) = lock(&self.volume).take() else { return Ok(()) };
+        let Some(volume) = self.shared.lock().take() else { return Ok(()) };
         let unmounted = umount2(&self.directory, MntFlags::MNT_DETACH);
-        let threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some((session, late)) = threads {
-            let until = Instant::now() + PATIENCE;
-            while !session.guard.is_finished() && Instant::now() < until {
-                thread::sleep(Duration::from_millis(1));
-            }
-            // With it goes the last who could ask for a late answer.
-            if session.guard.is_finished() {
-                let _ = session.join();
-                let _ = late.join();
-            }
+        self.shared.delays.close();
+        let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        // The server ends once the last user of the mount is gone.
+        let until = Instant::now() + PATIENCE;
+        while !threads.iter().all(JoinHandle::is_finished) && Instant::now() < until {
+            thread::sleep(Duration::from_millis(1));
         }
         volume.close().map_err(|error| self.error("write back", error))?;
         unmounted.map_err(|errno| self.error("unmount", errno.into()))
@@ -200,8 +261,17 @@ impl Disk {
     /// Lets the kernel forget what it keeps of a file for programs that map it. It may first write
     /// some of that, so the volume must not be locked.
     fn forget(&self, inode: u64) {
-        // Fails if it keeps nothing.
-        let _ = self.notifier.inval_inode(INodeNo(inode), 0, 0);
+        wire::invalidate(&self.shared.device, inode);
+    }
+
+    /// Makes the kernel write back and drop its pages of all open files, including mapped ones.
+    fn drop_cached_pages(&self) {
+        let open = |volume: &Volume| {
+            let open = volume.tree.inodes.iter().filter(|(_, inode)| inode.opens > 0);
+            open.map(|(number, _)| *number).collect::<Vec<_>>()
+        };
+        let inodes = self.shared.lock().as_ref().map(open).unwrap_or_default();
+        inodes.into_iter().for_each(|inode| self.forget(inode));
     }
 
     fn forget_flipped(&self, flip: Option<&Flip>) {
@@ -219,13 +289,5 @@ impl Drop for Disk {
     fn drop(&mut self) {
         // Who cares what came of it has called `unmount`.
         let _ = self.unmount();
-    }
-}
-
-/// Gives late answers in the order in which they were asked for.
-fn answer(waiting: &mpsc::Receiver<Late>) {
-    for (due, answer) in waiting {
-        thread::sleep(due.saturating_duration_since(Instant::now()));
-        answer();
     }
 }

@@ -1,415 +1,297 @@
-//! The file system as the kernel calls it: each request is a call on the [`Volume`], answered late
-//! if the disk is slow.
+//! The FUSE server: turns each request of the kernel into a call on the [`Volume`].
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
-use std::sync::mpsc::Sender;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::os::unix::ffi::OsStringExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
-};
+use nix::errno::Errno;
 
 use crate::content::Content;
+use crate::delay::Delays;
 use crate::tree::{Directory, Kind, Owner, is_own};
 use crate::volume::Volume;
+use crate::wire::{self, Attributes, Body, MAX_WRITE, Request, op};
 
-/// Nothing is cached by the kernel: what it knows of names and attributes is good for one call.
-const TTL: Duration = Duration::ZERO;
-
-/// An answer that is given later.
-pub(crate) type Late = (Instant, Box<dyn FnOnce() + Send>);
-
-/// Serves a volume. Its lock is held for the time of one call.
+/// The state that the server's threads share with the [`Disk`](crate::Disk).
 #[derive(Debug)]
-pub(crate) struct Server {
-    pub(crate) volume: Arc<Mutex<Option<Volume>>>,
-    pub(crate) late: Sender<Late>,
+pub(crate) struct Shared {
+    pub(crate) device: File,
+    pub(crate) delays: Delays,
+    /// `None` once the disk is unmounted.
+    pub(crate) volume: Mutex<Option<Volume>>,
 }
 
-/// Locks a volume. Nothing that holds the lock panics half-way through a change.
-pub(crate) fn lock(volume: &Mutex<Option<Volume>>) -> MutexGuard<'_, Option<Volume>> {
-    volume.lock().unwrap_or_else(PoisonError::into_inner)
+impl Shared {
+    /// Locks the volume. No holder of the lock panics in the middle of a change.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<Volume>> {
+        self.volume.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Serves one mount, one request at a time.
+pub(crate) struct Server {
+    shared: Arc<Shared>,
+    /// Whether files go through the page cache. Before Linux 6.6 shared mappings require that.
+    cached: bool,
+    /// The open directories, by handle.
+    listings: BTreeMap<u64, Listing>,
+    next_listing: u64,
+}
+
+/// An open directory.
+struct Listing {
+    /// The volume's epoch when it was opened.
+    epoch: u64,
+    /// The names when reading began. Offsets are positions in this snapshot, so concurrent changes to the
+    /// directory neither skip nor repeat an entry.
+    names: Vec<OsString>,
 }
 
 impl Server {
-    /// Does something to the volume, unless it is closed.
-    fn with<T>(&self, work: impl FnOnce(&mut Volume) -> nix::Result<T>) -> Result<T, Errno> {
-        let mut volume = lock(&self.volume);
-        let volume = volume.as_mut().ok_or(Errno::EIO)?;
-        work(volume).map_err(|errno| Errno::from_i32(errno as i32))
+    pub(crate) fn new(shared: Arc<Shared>, cached: bool) -> Server {
+        Server { shared, cached, listings: BTreeMap::new(), next_listing: 0 }
     }
 
-    /// The same, and answers: at once, or late if the disk is slow.
-    fn slowly<T: Send + 'static>(
-        &self,
-        inode: INodeNo,
-        work: impl FnOnce(&mut Volume) -> nix::Result<T>,
-        answer: impl FnOnce(Result<T, Errno>) + Send + 'static,
-    ) {
-        let mut slow = Duration::ZERO;
-        let result = self.with(|volume| {
-            slow = volume.conditions.slow;
-            if !slow.is_zero() {
-                volume.count(inode.0, |counters| &mut counters.slowed);
+    /// Serves requests until the file system is unmounted.
+    pub(crate) fn run(mut self) {
+        let shared = Arc::clone(&self.shared);
+        let mut buffer = vec![0; MAX_WRITE as usize + 4096];
+        loop {
+            let mut request = match nix::unistd::read(&shared.device, &mut buffer) {
+                Ok(length) => match Request::parse(&buffer[..length]) {
+                    Ok(request) => request,
+                    Err(_) => return,
+                },
+                // ENOENT: the request was aborted before it was read.
+                Err(Errno::ENOENT | Errno::EINTR | Errno::EAGAIN) => continue,
+                Err(_) => return,
+            };
+            if matches!(request.opcode, op::FORGET | op::BATCH_FORGET) {
+                continue;
             }
-            work(volume)
-        });
-        if slow.is_zero() {
-            return answer(result);
+            let unique = request.unique;
+            let mut guard = shared.lock();
+            let Some(volume) = guard.as_mut() else {
+                wire::reply(&shared.device, unique, Err(Errno::EIO));
+                continue;
+            };
+            let delay = match request.opcode {
+                op::READ | op::WRITE | op::FSYNC | op::FSYNCDIR => volume.delay(request.inode),
+                _ => Duration::ZERO,
+            };
+            let result = volume.tick(Instant::now()).and_then(|()| self.handle(volume, &mut request));
+            if delay.is_zero() {
+                drop(guard);
+                wire::reply(&shared.device, unique, result);
+            } else {
+                // Under the volume's lock, so that a concurrent heal finds the reply and releases it.
+                let sender = Arc::clone(&shared);
+                shared.delays.hold(delay, move || wire::reply(&sender.device, unique, result));
+            }
         }
-        // The thread that takes them ends after this one; if it is gone, the kernel gets an error.
-        let _ = self.late.send((Instant::now() + slow, Box::new(move || answer(result))));
     }
 
-    fn made(&self, parent: INodeNo, name: &OsStr, kind: Kind, owner: Owner, reply: ReplyEntry) {
-        let made = self.with(|volume| {
-            let inode = volume.make(parent.0, name, kind, owner)?;
-            volume.tree.rest(inode);
-            attributes(volume, inode)
-        });
-        entry(made, reply);
+    fn handle(&mut self, volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
+        let inode = request.inode;
+        let done = |()| Body::default();
+        match request.opcode {
+            op::INIT => wire::handshake(request).map(|(body, maps_direct_files)| {
+                self.cached |= !maps_direct_files;
+                body
+            }),
+            op::LOOKUP => entry(volume, volume.tree.lookup(inode, request.name()?)?),
+            op::GETATTR => Ok(Body::status(&attributes(volume, inode)?)),
+            op::SETATTR => set_attributes(volume, request),
+            op::READLINK => match &volume.tree.inode(inode)?.kind {
+                Kind::Link(target) => Ok(Body(target.clone().into_os_string().into_vec())),
+                _ => Err(Errno::EINVAL),
+            },
+            op::SYMLINK | op::MKNOD | op::MKDIR => make(volume, request),
+            op::UNLINK | op::RMDIR => volume.unlink(inode, request.name()?, request.opcode == op::RMDIR).map(done),
+            op::RENAME | op::RENAME2 => {
+                let [to] = request.u64s()?;
+                let [flags, _] = if request.opcode == op::RENAME2 { request.u32s()? } else { [0; 2] };
+                volume.rename((inode, request.name()?), (to, request.name()?), flags).map(done)
+            }
+            op::LINK => {
+                let [file] = request.u64s()?;
+                volume.link(file, inode, request.name()?)?;
+                entry(volume, file)
+            }
+            op::OPEN => {
+                let [flags] = request.u32s()?;
+                self.open(volume, inode, flags as i32 & libc::O_ACCMODE != libc::O_RDONLY, Body::default())
+            }
+            op::CREATE | op::TMPFILE => {
+                let [_flags, mode, _umask, _] = request.u32s()?;
+                let owner = owner(request, mode);
+                let file = match request.opcode {
+                    op::CREATE => volume.make(inode, request.name()?, Kind::File(Content::default()), owner)?,
+                    _ => volume.make_unnamed(inode, owner)?,
+                };
+                let body = entry(volume, file)?;
+                self.open(volume, file, true, body)
+            }
+            op::READ => {
+                let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
+                volume.read(inode, handle, offset, size.into()).map(Body)
+            }
+            op::WRITE => {
+                let ([handle, offset], [size, _]) = (request.u64s()?, request.u32s()?);
+                let ([_lock_owner], [flags, _]) = (request.u64s()?, request.u32s()?);
+                // After a write through the page cache the kernel sends the sync itself.
+                let sync = flags as i32 & libc::O_DSYNC != 0 && self.is_direct(volume, inode);
+                volume.write(inode, handle, offset, request.bytes(size as usize)?, sync)?;
+                Ok(Body::default().u32s(&[size, 0]))
+            }
+            op::FALLOCATE => {
+                let ([handle, offset, length], [mode]) = (request.u64s()?, request.u32s()?);
+                volume.allocate(inode, handle, offset..offset.saturating_add(length), mode as i32).map(done)
+            }
+            op::FSYNC => volume.sync_file(inode, request.u64s::<1>()?[0]).map(done),
+            op::RELEASE => volume.close_file(inode, request.u64s::<1>()?[0]).map(done),
+            op::OPENDIR => {
+                volume.tree.open(inode)?;
+                self.next_listing += 1;
+                self.listings.insert(self.next_listing, Listing { epoch: volume.epoch, names: Vec::new() });
+                Ok(Body::default().opened(self.next_listing, false))
+            }
+            op::READDIR => self.list(volume, request),
+            op::FSYNCDIR => volume.sync_directory(inode).map(done),
+            op::RELEASEDIR => {
+                let listing = self.listings.remove(&request.u64s::<1>()?[0]).ok_or(Errno::EBADF)?;
+                volume.close_file(inode, listing.epoch).map(done)
+            }
+            op::STATFS => {
+                let room = volume.tree.backing.room()?;
+                let free = |blocks: u64| if volume.conditions.full { 0 } else { blocks };
+                let counts = [room.blocks(), free(room.blocks_free()), free(room.blocks_available())];
+                let sizes = [room.block_size() as u32, 255, room.fragment_size() as u32];
+                Ok(Body::default().u64s(&counts).u64s(&[room.files(), room.files_free()]).u32s(&sizes).u32s(&[0; 7]))
+            }
+            // The kernel then stops asking, and handles locks, seeks and copies itself.
+            _ => Err(Errno::ENOSYS),
+        }
+    }
+
+    /// Whether a file bypasses the page cache. The probe file always does: it is never mapped.
+    fn is_direct(&self, volume: &Volume, inode: u64) -> bool {
+        !self.cached || volume.is_own(inode)
+    }
+
+    fn open(&self, volume: &mut Volume, inode: u64, write: bool, body: Body) -> nix::Result<Body> {
+        let handle = volume.open_file(inode, write)?;
+        Ok(body.opened(handle, self.is_direct(volume, inode)))
+    }
+
+    fn list(&mut self, volume: &Volume, request: &mut Request<'_>) -> nix::Result<Body> {
+        let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
+        let names = &mut self.listings.get_mut(&handle).ok_or(Errno::EBADF)?.names;
+        let directory = volume.tree.directory(request.inode)?;
+        if offset == 0 || names.is_empty() {
+            let visible = directory.entries.keys().filter(|name| !is_own(name)).cloned();
+            *names = [".".into(), "..".into()].into_iter().chain(visible).collect();
+        }
+        let mut body = Body::default();
+        for (at, name) in names.iter().enumerate().skip(offset as usize) {
+            let inode = match at {
+                0 => Some(&request.inode),
+                1 => Some(&directory.parent),
+                _ => directory.entries.get(name),
+            };
+            let Some(&inode) = inode else { continue };
+            let kind = volume.tree.inode(inode).map_or(libc::S_IFDIR, |inode| inode.kind.file_type());
+            if !body.push_entry(inode, at as u64 + 1, kind, name, size as usize) {
+                break;
+            }
+        }
+        Ok(body)
     }
 }
 
-/// Whom something new belongs to.
-fn owner(request: &Request, mode: u32, umask: u32) -> Owner {
-    Owner { mode: mode & !umask & 0o7777, user: request.uid(), group: request.gid() }
+/// The owner of a new inode. The kernel has applied the umask.
+fn owner(request: &Request<'_>, mode: u32) -> Owner {
+    Owner { mode: mode & 0o7777, user: request.user, group: request.group }
 }
 
-fn attributes(volume: &Volume, number: u64) -> nix::Result<FileAttr> {
-    let inode = volume.tree.inode(number)?;
-    let (kind, size) = match &inode.kind {
-        Kind::File(content) => (FileType::RegularFile, content.size()),
-        Kind::Directory(_) => (FileType::Directory, 0),
-        Kind::Link(target) => (FileType::Symlink, target.as_os_str().len() as u64),
+/// Creates a symbolic link, a directory, or a node such as a socket.
+fn make(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
+    let (mode, name, kind): (u32, &OsStr, Kind) = match request.opcode {
+        op::SYMLINK => (0o777, request.name()?, Kind::Link(request.name()?.into())),
+        op::MKDIR => (request.u32s::<2>()?[0], request.name()?, Kind::Directory(Directory::default())),
+        _ => {
+            let [mode, _device, _umask, _] = request.u32s()?;
+            let kind = match mode & libc::S_IFMT {
+                libc::S_IFREG => Kind::File(Content::default()),
+                special @ (libc::S_IFSOCK | libc::S_IFIFO) => Kind::Special(special),
+                _ => return Err(Errno::EPERM),
+            };
+            (mode, request.name()?, kind)
+        }
     };
-    Ok(FileAttr {
-        ino: INodeNo(number),
+    let made = volume.make(request.inode, name, kind, owner(request, mode))?;
+    volume.tree.rest(made);
+    entry(volume, made)
+}
+
+fn set_attributes(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
+    const MODE: u32 = 1;
+    const USER: u32 = 1 << 1;
+    const GROUP: u32 = 1 << 2;
+    const SIZE: u32 = 1 << 3;
+    const ACCESSED: u32 = 1 << 4;
+    const MODIFIED: u32 = 1 << 5;
+    const ACCESSED_NOW: u32 = 1 << 7;
+    const MODIFIED_NOW: u32 = 1 << 8;
+
+    let inode = request.inode;
+    let [valid, _] = request.u32s()?;
+    let [_handle, size, _lock_owner, accessed, modified, _changed] = request.u64s()?;
+    let [accessed_nanos, modified_nanos, _, mode, _, user, group] = request.u32s()?;
+    let has = |fields: u32| valid & fields != 0;
+    if has(SIZE) {
+        volume.truncate(inode, size)?;
+    }
+    if !has(SIZE) || has(MODE | USER | GROUP) {
+        volume.own(inode, |owner| {
+            owner.mode = if has(MODE) { mode & 0o7777 } else { owner.mode };
+            owner.user = if has(USER) { user } else { owner.user };
+            owner.group = if has(GROUP) { group } else { owner.group };
+        })?;
+    }
+    let set = volume.tree.inode_mut(inode)?;
+    if has(ACCESSED) {
+        set.accessed = if has(ACCESSED_NOW) { SystemTime::now() } else { wire::time(accessed, accessed_nanos)? };
+    }
+    if has(MODIFIED) {
+        set.modified = if has(MODIFIED_NOW) { SystemTime::now() } else { wire::time(modified, modified_nanos)? };
+    }
+    Ok(Body::status(&attributes(volume, inode)?))
+}
+
+fn entry(volume: &Volume, inode: u64) -> nix::Result<Body> {
+    Ok(Body::entry(&attributes(volume, inode)?))
+}
+
+fn attributes(volume: &Volume, number: u64) -> nix::Result<Attributes> {
+    let inode = volume.tree.inode(number)?;
+    let size = match &inode.kind {
+        Kind::File(content) => content.size(),
+        Kind::Link(target) => target.as_os_str().len() as u64,
+        Kind::Directory(_) => 4096,
+        Kind::Special(_) => 0,
+    };
+    Ok(Attributes {
+        inode: number,
         size,
-        blocks: size.div_ceil(512),
-        atime: inode.accessed,
-        mtime: inode.modified,
-        ctime: inode.changed,
-        crtime: SystemTime::UNIX_EPOCH,
-        kind,
-        perm: inode.owner.mode as u16,
-        // Of a directory 1 means that nobody counted.
-        nlink: if kind == FileType::Directory { 1 } else { inode.names },
-        uid: inode.owner.user,
-        gid: inode.owner.group,
-        rdev: 0,
-        blksize: 4096,
-        flags: 0,
+        times: [inode.accessed, inode.modified, inode.changed],
+        mode: inode.kind.file_type() | inode.owner.mode,
+        // For a directory this is 1, which tells `find` and others that subdirectories are not counted.
+        links: inode.names,
+        user: inode.owner.user,
+        group: inode.owner.group,
     })
-}
-
-fn entry(made: Result<FileAttr, Errno>, reply: ReplyEntry) {
-    match made {
-        Ok(attributes) => reply.entry(&TTL, &attributes, Generation(0)),
-        Err(errno) => reply.error(errno),
-    }
-}
-
-fn empty(done: Result<(), Errno>, reply: ReplyEmpty) {
-    match done {
-        Ok(()) => reply.ok(),
-        Err(errno) => reply.error(errno),
-    }
-}
-
-/// Whether what is written by this handle is to be durable at once.
-fn synchronous(flags: OpenFlags) -> bool {
-    flags.0 & libc::O_DSYNC != 0
-}
-
-impl Filesystem for Server {
-    fn init(&mut self, _request: &Request, config: &mut KernelConfig) -> std::io::Result<()> {
-        // Shared mappings, where the kernel can: its answer is what there is.
-        let _ = config.add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
-        Ok(())
-    }
-
-    fn lookup(&self, _request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = self.with(|volume| attributes(volume, volume.tree.lookup(parent.0, name)?));
-        entry(found, reply);
-    }
-
-    fn getattr(&self, _request: &Request, inode: INodeNo, _handle: Option<FileHandle>, reply: ReplyAttr) {
-        match self.with(|volume| attributes(volume, inode.0)) {
-            Ok(attributes) => reply.attr(&TTL, &attributes),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn setattr(
-        &self,
-        _request: &Request,
-        inode: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _changed: Option<SystemTime>,
-        _handle: Option<FileHandle>,
-        _created: Option<SystemTime>,
-        _changed_by: Option<SystemTime>,
-        _backed_up: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
-        reply: ReplyAttr,
-    ) {
-        let done = self.with(|volume| {
-            if let Some(size) = size {
-                volume.truncate(inode.0, size)?;
-            }
-            if size.is_none() || mode.is_some() || user.is_some() || group.is_some() {
-                volume.own(inode.0, |owner| {
-                    owner.mode = mode.map_or(owner.mode, |mode| mode & 0o7777);
-                    owner.user = user.unwrap_or(owner.user);
-                    owner.group = group.unwrap_or(owner.group);
-                })?;
-            }
-            let time = |time: TimeOrNow| match time {
-                TimeOrNow::SpecificTime(time) => time,
-                TimeOrNow::Now => SystemTime::now(),
-            };
-            let set = volume.tree.inode_mut(inode.0)?;
-            set.accessed = accessed.map_or(set.accessed, time);
-            set.modified = modified.map_or(set.modified, time);
-            attributes(volume, inode.0)
-        });
-        match done {
-            Ok(attributes) => reply.attr(&TTL, &attributes),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn readlink(&self, _request: &Request, inode: INodeNo, reply: ReplyData) {
-        let target = self.with(|volume| match &volume.tree.inode(inode.0)?.kind {
-            Kind::Link(target) => Ok(target.clone()),
-            _ => Err(nix::errno::Errno::EINVAL),
-        });
-        match target {
-            Ok(target) => reply.data(target.as_os_str().as_bytes()),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn mknod(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _device: u32,
-        reply: ReplyEntry,
-    ) {
-        if mode & libc::S_IFMT != libc::S_IFREG {
-            return reply.error(Errno::EPERM);
-        }
-        self.made(parent, name, Kind::File(Content::default()), owner(request, mode, umask), reply);
-    }
-
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        self.made(parent, name, Kind::Directory(Directory::default()), owner(request, mode, umask), reply);
-    }
-
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        self.made(parent, name, Kind::Link(target.to_path_buf()), owner(request, 0o777, 0), reply);
-    }
-
-    fn unlink(&self, _request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(self.with(|volume| volume.unlink(parent.0, name, false)), reply);
-    }
-
-    fn rmdir(&self, _request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(self.with(|volume| volume.unlink(parent.0, name, true)), reply);
-    }
-
-    fn rename(
-        &self,
-        _request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        new_parent: INodeNo,
-        new_name: &OsStr,
-        flags: RenameFlags,
-        reply: ReplyEmpty,
-    ) {
-        if !(flags - RenameFlags::RENAME_NOREPLACE).is_empty() {
-            return reply.error(Errno::EINVAL);
-        }
-        let keep = flags.contains(RenameFlags::RENAME_NOREPLACE);
-        empty(self.with(|volume| volume.rename((parent.0, name), (new_parent.0, new_name), keep)), reply);
-    }
-
-    fn link(&self, _request: &Request, inode: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let linked = self.with(|volume| {
-            volume.link(inode.0, parent.0, name)?;
-            attributes(volume, inode.0)
-        });
-        entry(linked, reply);
-    }
-
-    fn open(&self, _request: &Request, inode: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        let write = flags.acc_mode() != OpenAccMode::O_RDONLY;
-        match self.with(|volume| volume.open_file(inode.0, write)) {
-            Ok(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn create(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _flags: i32,
-        reply: ReplyCreate,
-    ) {
-        let made = self.with(|volume| {
-            let inode = volume.make(parent.0, name, Kind::File(Content::default()), owner(request, mode, umask))?;
-            let handle = volume.open_file(inode, true)?;
-            Ok((attributes(volume, inode)?, handle))
-        });
-        match made {
-            Ok((attributes, handle)) => {
-                reply.created(&TTL, &attributes, Generation(0), FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO);
-            }
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn read(
-        &self,
-        _request: &Request,
-        inode: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        size: u32,
-        _flags: OpenFlags,
-        _owner: Option<LockOwner>,
-        reply: ReplyData,
-    ) {
-        let work = |volume: &mut Volume| volume.read(inode.0, handle.0, offset, size.into());
-        self.slowly(inode, work, |read| match read {
-            Ok(data) => reply.data(&data),
-            Err(errno) => reply.error(errno),
-        });
-    }
-
-    fn write(
-        &self,
-        _request: &Request,
-        inode: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        data: &[u8],
-        _write: WriteFlags,
-        flags: OpenFlags,
-        _owner: Option<LockOwner>,
-        reply: ReplyWrite,
-    ) {
-        let length = data.len() as u32;
-        let work = |volume: &mut Volume| volume.write(inode.0, handle.0, offset, data, synchronous(flags));
-        self.slowly(inode, work, move |written| match written {
-            Ok(()) => reply.written(length),
-            Err(errno) => reply.error(errno),
-        });
-    }
-
-    fn flush(&self, _request: &Request, _inode: INodeNo, _handle: FileHandle, _owner: LockOwner, reply: ReplyEmpty) {
-        reply.ok();
-    }
-
-    fn release(
-        &self,
-        _request: &Request,
-        inode: INodeNo,
-        handle: FileHandle,
-        _flags: OpenFlags,
-        _owner: Option<LockOwner>,
-        _flush: bool,
-        reply: ReplyEmpty,
-    ) {
-        empty(self.with(|volume| volume.close_file(inode.0, handle.0)), reply);
-    }
-
-    fn fsync(&self, _request: &Request, inode: INodeNo, handle: FileHandle, _data_only: bool, reply: ReplyEmpty) {
-        self.slowly(inode, move |volume| volume.sync_file(inode.0, handle.0), |done| empty(done, reply));
-    }
-
-    fn fsyncdir(&self, _request: &Request, inode: INodeNo, _handle: FileHandle, _data_only: bool, reply: ReplyEmpty) {
-        self.slowly(inode, move |volume| volume.sync_directory(inode.0), |done| empty(done, reply));
-    }
-
-    fn readdir(&self, _request: &Request, inode: INodeNo, _handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let listed = self.with(|volume| {
-            let directory = volume.tree.directory(inode.0)?;
-            let of = |inode: u64| match volume.tree.inodes.get(&inode).map(|inode| &inode.kind) {
-                Some(Kind::Directory(_)) => FileType::Directory,
-                Some(Kind::Link(_)) => FileType::Symlink,
-                _ => FileType::RegularFile,
-            };
-            let own = [(OsStr::new("."), inode.0), (OsStr::new(".."), directory.parent)];
-            let listed = directory.entries.iter().filter(|(name, _)| !is_own(name));
-            let names = listed.map(|(name, inode)| (name.as_os_str(), *inode));
-            for (next, (name, inode)) in (1_u64..).zip(own.into_iter().chain(names)).skip(offset as usize) {
-                if reply.add(INodeNo(inode), next, of(inode), name) {
-                    break;
-                }
-            }
-            Ok(())
-        });
-        match listed {
-            Ok(()) => reply.ok(),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn statfs(&self, _request: &Request, _inode: INodeNo, reply: ReplyStatfs) {
-        let room = self.with(|volume| Ok((volume.tree.backing.room()?, volume.conditions.full)));
-        match room {
-            Ok((room, full)) => {
-                let free = |blocks: u64| if full { 0 } else { blocks };
-                reply.statfs(
-                    room.blocks(),
-                    free(room.blocks_free()),
-                    free(room.blocks_available()),
-                    room.files(),
-                    room.files_free(),
-                    room.block_size() as u32,
-                    255,
-                    room.fragment_size() as u32,
-                );
-            }
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn fallocate(
-        &self,
-        _request: &Request,
-        inode: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        length: u64,
-        mode: i32,
-        reply: ReplyEmpty,
-    ) {
-        if mode != 0 {
-            return reply.error(Errno::EOPNOTSUPP);
-        }
-        let end = offset.saturating_add(length);
-        empty(self.with(|volume| volume.allocate(inode.0, handle.0, end)), reply);
-    }
 }

@@ -1,15 +1,13 @@
 //! Inodes and names, twice: as programs see them, and as they are durable.
 //!
-//! A name becomes durable when the directory it is in is synced, and not before: that is what
-//! POSIX promises, and file systems that promise more don't all promise the same. Two rules make
-//! renames atomic. A file that was moved between directories is durable in both once either is
-//! synced. A directory that is moved to another one is durable there at once, so that what is
-//! durable never has a loop. Permissions and owners are durable at once.
+//! This module has the operations that programs call; [`durable`] makes their effects durable.
+
+mod durable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use nix::errno::Errno;
@@ -48,6 +46,20 @@ pub(crate) enum Kind {
     File(Content),
     Directory(Directory),
     Link(PathBuf),
+    /// A socket or a named pipe, with its `S_IFMT` bits. The kernel does its IO.
+    Special(u32),
+}
+
+impl Kind {
+    /// The `S_IFMT` bits of its mode.
+    pub(crate) fn file_type(&self) -> u32 {
+        match self {
+            Kind::File(_) => libc::S_IFREG,
+            Kind::Directory(_) => libc::S_IFDIR,
+            Kind::Link(_) => libc::S_IFLNK,
+            Kind::Special(file_type) => *file_type,
+        }
+    }
 }
 
 /// Whom an inode belongs to and who may use it.
@@ -110,7 +122,9 @@ pub(crate) struct Tree {
     pub(crate) backing: Backing,
     next: u64,
     /// Between which directories names were moved since either was synced.
-    moves: Vec<(u64, u64)>,
+    moves: BTreeSet<(u64, u64)>,
+    /// The directories whose names changed since they were synced.
+    changed: BTreeSet<u64>,
 }
 
 impl Tree {
@@ -119,7 +133,8 @@ impl Tree {
         let root = Directory { parent: ROOT, ..Directory::default() };
         let mut root = Inode::new(Kind::Directory(root), owner);
         (root.names, root.durable_names) = (1, 1);
-        Tree { inodes: BTreeMap::from([(ROOT, root)]), backing, next: ROOT + 1, moves: Vec::new() }
+        let inodes = BTreeMap::from([(ROOT, root)]);
+        Tree { inodes, backing, next: ROOT + 1, moves: BTreeSet::new(), changed: BTreeSet::new() }
     }
 
     pub(crate) fn inode(&self, inode: u64) -> nix::Result<&Inode> {
@@ -157,11 +172,14 @@ impl Tree {
                 Ok((content, object))
             }
             Kind::Directory(_) => Err(Errno::EISDIR),
-            Kind::Link(_) => Err(Errno::EINVAL),
+            Kind::Link(_) | Kind::Special(_) => Err(Errno::EINVAL),
         }
     }
 
     pub(crate) fn lookup(&self, parent: u64, name: &OsStr) -> nix::Result<u64> {
+        if name.len() > MAX_NAME {
+            return Err(Errno::ENAMETOOLONG);
+        }
         self.directory(parent)?.entries.get(name).copied().ok_or(Errno::ENOENT)
     }
 
@@ -173,27 +191,52 @@ impl Tree {
         inode
     }
 
-    /// Makes an empty file, a directory or a link under a new name.
-    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, mut kind: Kind, owner: Owner) -> nix::Result<u64> {
+    /// Creates an inode under a new name.
+    pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: Kind, owner: Owner) -> nix::Result<u64> {
         self.check_new(parent, name)?;
-        let object = match &mut kind {
+        let inode = self.make_unnamed(parent, kind, owner)?;
+        let made = self.inode_mut(inode)?;
+        (made.names, made.own) = (1, is_own(name));
+        self.set_name(parent, name, Some(inode))?;
+        Ok(inode)
+    }
+
+    /// Creates an inode without a name. It inherits the group of `parent` if that has the set-group-ID bit.
+    pub(crate) fn make_unnamed(&mut self, parent: u64, mut kind: Kind, mut owner: Owner) -> nix::Result<u64> {
+        let above = self.inode(parent)?.owner;
+        if above.mode & libc::S_ISGID != 0 {
+            owner.group = above.group;
+        }
+        let mut object = None;
+        match &mut kind {
             Kind::File(_) => {
-                let object = self.backing.create(self.next)?;
-                permit(&object, owner.mode).map_err(|error| errno(&error))?;
-                Some(object)
+                let object = object.insert(self.backing.create(self.next)?);
+                permit(object, owner.mode).map_err(|error| errno(&error))?;
             }
             Kind::Directory(directory) => {
                 directory.parent = parent;
-                None
+                owner.mode |= above.mode & libc::S_ISGID;
             }
-            Kind::Link(_) => None,
-        };
+            Kind::Link(_) | Kind::Special(_) => {}
+        }
         let inode = self.add(kind, owner);
-        let made = self.inode_mut(inode)?;
-        (made.object, made.names, made.own) = (object, 1, is_own(name));
-        self.directory_mut(parent)?.entries.insert(name.to_owned(), inode);
-        self.inode_mut(parent)?.touch();
+        self.inode_mut(inode)?.object = object;
         Ok(inode)
+    }
+
+    /// Points a name at an inode, or removes it. Link counts are the caller's job.
+    fn set_name(&mut self, parent: u64, name: &OsStr, inode: Option<u64>) -> nix::Result<()> {
+        let entries = &mut self.directory_mut(parent)?.entries;
+        let previous = match inode {
+            Some(inode) => entries.insert(name.to_owned(), inode),
+            None => entries.remove(name),
+        };
+        for inode in inode.into_iter().chain(previous) {
+            self.inode_mut(inode)?.changed = SystemTime::now();
+        }
+        self.inode_mut(parent)?.touch();
+        self.changed.insert(parent);
+        Ok(())
     }
 
     /// Gives a file another name.
@@ -202,10 +245,8 @@ impl Tree {
         if matches!(self.inode(inode)?.kind, Kind::Directory(_)) {
             return Err(Errno::EPERM);
         }
-        self.directory_mut(parent)?.entries.insert(name.to_owned(), inode);
         self.inode_mut(inode)?.names += 1;
-        self.inode_mut(parent)?.touch();
-        Ok(())
+        self.set_name(parent, name, Some(inode))
     }
 
     /// Removes a name, of a directory or of anything else.
@@ -214,17 +255,16 @@ impl Tree {
         match (&self.inode(inode)?.kind, directory) {
             (Kind::Directory(_), false) => return Err(Errno::EISDIR),
             (Kind::Directory(gone), true) if !gone.entries.is_empty() => return Err(Errno::ENOTEMPTY),
-            (Kind::File(_) | Kind::Link(_), true) => return Err(Errno::ENOTDIR),
+            (Kind::File(_) | Kind::Link(_) | Kind::Special(_), true) => return Err(Errno::ENOTDIR),
             _ => {}
         }
-        self.directory_mut(parent)?.entries.remove(name);
-        self.inode_mut(parent)?.touch();
+        self.set_name(parent, name, None)?;
         self.inode_mut(inode)?.names -= 1;
         self.collect(inode)
     }
 
-    /// Gives something another name, instead of whatever has it.
-    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> nix::Result<()> {
+    /// Renames, replacing any existing entry. Returns whether a directory moved to another parent.
+    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> nix::Result<bool> {
         let inode = self.lookup(from.0, from.1)?;
         let moved = matches!(self.inode(inode)?.kind, Kind::Directory(_));
         self.check_path(to.0, to.1)?;
@@ -233,7 +273,7 @@ impl Tree {
         }
         if let Ok(target) = self.lookup(to.0, to.1) {
             if target == inode {
-                return Ok(());
+                return Ok(false);
             }
             let replaced = matches!(self.inode(target)?.kind, Kind::Directory(_));
             match (moved, replaced) {
@@ -242,18 +282,27 @@ impl Tree {
                 _ => self.unlink(to.0, to.1, replaced)?,
             }
         }
-        self.directory_mut(from.0)?.entries.remove(from.1);
-        self.directory_mut(to.0)?.entries.insert(to.1.to_owned(), inode);
-        self.inode_mut(from.0)?.touch();
-        self.inode_mut(to.0)?.touch();
-        if from.0 != to.0 {
-            self.moves.push((from.0, to.0));
-            if moved {
-                self.directory_mut(inode)?.parent = to.0;
-                self.sync_directory(to.0)?;
-            }
+        self.set_name(from.0, from.1, None)?;
+        self.place(inode, from.0, to)
+    }
+
+    /// Swaps two entries. Returns whether a directory moved to another parent.
+    pub(crate) fn exchange(&mut self, a: (u64, &OsStr), b: (u64, &OsStr)) -> nix::Result<bool> {
+        let (at_a, at_b) = (self.lookup(a.0, a.1)?, self.lookup(b.0, b.1)?);
+        if self.above(a.0).any(|above| above == at_b) || self.above(b.0).any(|above| above == at_a) {
+            return Err(Errno::EINVAL);
         }
-        Ok(())
+        Ok(self.place(at_a, a.0, b)? | self.place(at_b, b.0, a)?)
+    }
+
+    /// Enters an inode that comes from the directory `from`. Returns whether it is a directory with a new parent.
+    fn place(&mut self, inode: u64, from: u64, to: (u64, &OsStr)) -> nix::Result<bool> {
+        self.set_name(to.0, to.1, Some(inode))?;
+        if from == to.0 {
+            return Ok(false);
+        }
+        self.moves.insert((from, to.0));
+        Ok(self.directory_mut(inode).map(|directory| directory.parent = to.0).is_ok())
     }
 
     pub(crate) fn open(&mut self, inode: u64) -> nix::Result<()> {
@@ -275,125 +324,6 @@ impl Tree {
         {
             inode.object = None;
         }
-    }
-
-    /// Makes the names in a directory durable.
-    pub(crate) fn sync_directory(&mut self, inode: u64) -> nix::Result<()> {
-        self.directory(inode)?;
-        let mut together = BTreeSet::from([inode]);
-        loop {
-            let before = together.len();
-            for (a, b) in &self.moves {
-                if together.contains(a) || together.contains(b) {
-                    together.extend([*a, *b]);
-                }
-            }
-            if together.len() == before {
-                break;
-            }
-        }
-        self.moves.retain(|(a, _)| !together.contains(a));
-        together.retain(|inode| self.inodes.contains_key(inode));
-        // New names first, so that nothing that was moved is nowhere.
-        let mut gone = Vec::new();
-        for inode in together {
-            gone.push((inode, self.show_new(inode)?));
-        }
-        for (inode, names) in gone {
-            self.hide_gone(inode, names)?;
-        }
-        Ok(())
-    }
-
-    /// Makes a directory's new names durable. Returns the durable ones that it doesn't have any more.
-    fn show_new(&mut self, inode: u64) -> nix::Result<Names> {
-        let Directory { entries, durable, .. } = self.directory(inode)?;
-        let differs = |other: &Names, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
-        let owned = |(name, inode): (&OsString, &u64)| (name.clone(), *inode);
-        let new: Names = entries.iter().filter(|entry| differs(durable, entry)).map(owned).collect();
-        let mut gone: Names = durable.iter().filter(|entry| differs(entries, entry)).map(owned).collect();
-        let place = self.durable_path(inode);
-        for (name, child) in new {
-            let path = place.as_ref().map(|place| place.join(&name));
-            if let Some(old) = gone.remove(&name) {
-                // Only a file's name passes to another file in one step.
-                let is_file = |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, Kind::File(_)));
-                let files = [old, child].iter().all(is_file);
-                if let Some(path) = &path
-                    && !files
-                {
-                    self.backing.hide(path)?;
-                }
-                self.directory_mut(inode)?.durable.remove(&name);
-                self.release(old, inode, &name)?;
-            }
-            if let Some(path) = &path {
-                self.show(path, child)?;
-            }
-            self.directory_mut(inode)?.durable.insert(name.clone(), child);
-            let shown = self.inode_mut(child)?;
-            shown.durable_names += 1;
-            if let Kind::Directory(directory) = &mut shown.kind {
-                directory.home = Some((inode, name));
-            }
-        }
-        Ok(gone)
-    }
-
-    /// Makes it durable that a directory doesn't have these names any more.
-    fn hide_gone(&mut self, inode: u64, gone: Names) -> nix::Result<()> {
-        if !self.inodes.contains_key(&inode) {
-            return Ok(());
-        }
-        let place = self.durable_path(inode);
-        for (name, child) in gone {
-            if let Some(place) = &place {
-                self.backing.hide(&place.join(&name))?;
-            }
-            self.directory_mut(inode)?.durable.remove(&name);
-            self.release(child, inode, &name)?;
-        }
-        Ok(())
-    }
-
-    /// An inode has lost its durable name in `parent`.
-    fn release(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
-        let released = self.inode_mut(inode)?;
-        released.durable_names -= 1;
-        if let Kind::Directory(directory) = &mut released.kind
-            && directory.home.as_ref().is_some_and(|home| home.0 == parent && home.1 == name)
-        {
-            directory.home = None;
-        }
-        self.collect(inode)
-    }
-
-    /// Puts what is durable of an inode into the backing directory.
-    fn show(&self, path: &Path, inode: u64) -> nix::Result<()> {
-        let mut waiting = vec![(path.to_path_buf(), inode)];
-        while let Some((path, inode)) = waiting.pop() {
-            match &self.inode(inode)?.kind {
-                Kind::File(_) => self.backing.show(inode, &path)?,
-                Kind::Link(target) => self.backing.make_link(target, &path)?,
-                Kind::Directory(directory) => {
-                    self.backing.make_directory(&path)?;
-                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The path of a directory in the backing directory, if all of it is durable.
-    pub(crate) fn durable_path(&self, inode: u64) -> Option<PathBuf> {
-        let mut names = Vec::new();
-        let mut at = inode;
-        while at != ROOT {
-            let (parent, name) = self.directory(at).ok()?.home.as_ref()?;
-            names.push(name);
-            at = *parent;
-        }
-        Some(names.into_iter().rev().collect())
     }
 
     /// A directory, the one it is in, and so on up to the root.
@@ -448,70 +378,12 @@ impl Tree {
                         waiting.push(child);
                     }
                     self.moves.retain(|(a, b)| *a != at && *b != at);
+                    self.changed.remove(&at);
                 }
                 _ => {}
             }
         }
         Ok(())
-    }
-
-    /// Only what is durable is left, and nothing is open. Returns how many names are lost: that
-    /// were not durable, or were removed and are back.
-    pub(crate) fn forget(&mut self) -> nix::Result<u64> {
-        let mut lost = 0;
-        self.moves.clear();
-        for inode in self.inodes.values_mut() {
-            (inode.names, inode.durable_names, inode.opens) = (0, 0, 0);
-            inode.object = None;
-            match &mut inode.kind {
-                Kind::File(content) => drop(content.forget()),
-                Kind::Directory(directory) => {
-                    let differs = |name: &&OsString| directory.entries.get(*name) != directory.durable.get(*name);
-                    let all: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
-                    lost += all.iter().filter(|name| differs(name) && !is_own(name)).count() as u64;
-                    directory.entries = directory.durable.clone();
-                }
-                Kind::Link(_) => {}
-            }
-        }
-        let mut waiting = vec![ROOT];
-        while let Some(at) = waiting.pop() {
-            let children: Vec<u64> = self.directory(at)?.durable.values().copied().collect();
-            for child in children {
-                let inode = self.inode_mut(child)?;
-                (inode.names, inode.durable_names) = (inode.names + 1, inode.durable_names + 1);
-                if let Kind::Directory(directory) = &mut inode.kind {
-                    directory.parent = at;
-                    waiting.push(child);
-                }
-            }
-        }
-        let root = self.inode_mut(ROOT)?;
-        (root.names, root.durable_names) = (1, 1);
-        let unreachable: Vec<u64> =
-            self.inodes.iter().filter(|(_, inode)| inode.names == 0).map(|(number, _)| *number).collect();
-        for inode in unreachable {
-            if let Some(Inode { kind: Kind::File(_), .. }) = self.inodes.remove(&inode) {
-                self.backing.remove(inode)?;
-            }
-        }
-        Ok(lost)
-    }
-
-    /// The files with a durable name, by it.
-    pub(crate) fn durable_files(&self) -> BTreeMap<PathBuf, u64> {
-        let mut files = BTreeMap::new();
-        let mut waiting = vec![(PathBuf::new(), ROOT)];
-        while let Some((path, inode)) = waiting.pop() {
-            match self.inodes.get(&inode).map(|inode| &inode.kind) {
-                Some(Kind::File(_)) => drop(files.insert(path, inode)),
-                Some(Kind::Directory(directory)) => {
-                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
-                }
-                _ => {}
-            }
-        }
-        files
     }
 }
 

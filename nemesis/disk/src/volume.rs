@@ -1,26 +1,40 @@
-//! A disk without its mount: what each call does, under the conditions in force, and what a power
-//! loss leaves.
+//! A disk without its mount: the effect of each file system call under the active fault conditions.
 
+mod durability;
+mod flip;
+mod power;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 use std::io::Read;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::ops::Range;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
-pub use duress_backend::disks::{Conditions, Counters, Flip, Loss, Syncs};
-use duress_seed::Seed;
+use duress_backend::disks::MAX_PROBE_DELAY;
+pub use duress_backend::disks::{
+    Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs,
+};
 use nix::errno::Errno;
 
 use crate::DiskError;
 use crate::backing::{Backing, permit};
 use crate::content::{Content, MAX_LENGTH};
 use crate::tree::{Directory, Kind, Owner, ROOT, Tree, errno, is_own};
+use durability::Pending;
+
+/// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
+const MAX_RECENT: usize = 256;
 
 /// More unsynced bytes than this are not kept: the file that has them is made durable, as a kernel
 /// writes back what has waited for long.
 const MAX_UNSYNCED: u64 = 64 << 20;
 
-/// The latest write, for a power loss to tear.
+/// An unsynced write.
 #[derive(Clone, Copy, Debug)]
 struct Write {
     inode: u64,
@@ -36,15 +50,19 @@ pub(crate) struct Volume {
     pub(crate) counters: Counters,
     /// Power losses so far. What was opened before the last one is not open any more.
     pub(crate) epoch: u64,
-    latest: Option<Write>,
+    pub(crate) model: Model,
+    /// Attempts of programs to write, resize, create, rename or remove a file.
+    pub(crate) modifications: u64,
+    pending: Pending,
+    /// The latest unsynced writes of programs, oldest first.
+    recent: VecDeque<Write>,
     unsynced: u64,
     /// Bits that were flipped, and neither mended nor overwritten since.
     flips: Vec<Flip>,
 }
 
 impl Volume {
-    /// A disk with what is in a directory, all of it durable. Files, directories and symbolic links
-    /// are taken over, other things are left out.
+    /// A disk with what is in a directory, all of it durable. Device nodes are left out.
     pub(crate) fn open(directory: &Path) -> Result<Volume, DiskError> {
         let owner = |metadata: &fs::Metadata| Owner {
             mode: metadata.mode() & 0o7777,
@@ -67,11 +85,16 @@ impl Volume {
                     Kind::Directory(Directory { parent, home, ..Directory::default() })
                 } else if metadata.is_symlink() {
                     Kind::Link(fs::read_link(entry.path()).map_err(DiskError::io("read", entry.path()))?)
+                } else if metadata.file_type().is_socket() || metadata.file_type().is_fifo() {
+                    Kind::Special(metadata.mode() & libc::S_IFMT)
                 } else {
                     continue;
                 };
                 let file = metadata.is_file();
                 let inode = tree.adopt(parent, entry.file_name(), kind, owner(&metadata));
+                if let (Ok(adopted), Ok(modified)) = (tree.inode_mut(inode), metadata.modified()) {
+                    adopted.modified = modified;
+                }
                 if file {
                     let adopted = tree.backing.adopt(inode, &inside);
                     adopted.map_err(|errno| DiskError::io("link", entry.path())(errno.into()))?;
@@ -85,7 +108,10 @@ impl Volume {
             conditions: Conditions::default(),
             counters: Counters::default(),
             epoch: 0,
-            latest: None,
+            model: Model::default(),
+            modifications: 0,
+            pending: Pending::default(),
+            recent: VecDeque::new(),
             unsynced: 0,
             flips: Vec::new(),
         })
@@ -105,10 +131,10 @@ impl Volume {
                     content.write_back(object)?;
                     self.tree.rest(inode);
                 }
-                Some(Kind::Directory(_)) => self.tree.sync_directory(inode)?,
                 _ => {}
             }
         }
+        self.tree.sync_changed_directories()?;
         self.tree.backing.close()
     }
 
@@ -138,31 +164,87 @@ impl Volume {
         Ok(())
     }
 
-    /// Makes an empty file, a directory or a link.
+    /// Whether an inode belongs to the harness's probes.
+    pub(crate) fn is_own(&self, inode: u64) -> bool {
+        self.tree.inode(inode).is_ok_and(|inode| inode.own)
+    }
+
+    /// How long the reply to a read, write or sync of an inode is held back. Counts the call if it is.
+    pub(crate) fn delay(&mut self, inode: u64) -> Duration {
+        let slow = self.conditions.slow;
+        if !slow.is_zero() {
+            self.count(inode, |counters| &mut counters.slowed);
+        }
+        if self.is_own(inode) { slow.min(MAX_PROBE_DELAY) } else { slow }
+    }
+
+    /// Notes an attempt to change a name.
+    fn name_changes(&mut self, name: &OsStr) {
+        self.modifications += u64::from(!is_own(name));
+        self.pending.metadata_changed();
+    }
+
+    /// Creates a file, a directory, a link, a socket or a pipe.
     pub(crate) fn make(&mut self, parent: u64, name: &OsStr, kind: Kind, owner: Owner) -> nix::Result<u64> {
+        match kind {
+            // Empty directories, such as the mount points of a container's volumes, store no data.
+            Kind::Directory(_) => self.pending.metadata_changed(),
+            _ => self.name_changes(name),
+        }
         self.grow(parent)?;
         self.tree.make(parent, name, kind, owner)
     }
 
+    /// Creates a file without a name, for `O_TMPFILE`.
+    pub(crate) fn make_unnamed(&mut self, parent: u64, owner: Owner) -> nix::Result<u64> {
+        self.grow(parent)?;
+        self.tree.make_unnamed(parent, Kind::File(Content::default()), owner)
+    }
+
     /// Gives a file another name.
     pub(crate) fn link(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
+        self.name_changes(name);
         self.grow(parent)?;
         self.tree.link(inode, parent, name)
     }
 
     /// Removes a name.
     pub(crate) fn unlink(&mut self, parent: u64, name: &OsStr, directory: bool) -> nix::Result<()> {
+        self.name_changes(name);
         self.change(parent)?;
-        self.tree.unlink(parent, name, directory)
+        let inode = self.tree.lookup(parent, name)?;
+        self.tree.unlink(parent, name, directory)?;
+        self.forget_if_gone(inode);
+        Ok(())
     }
 
-    /// Renames, instead of whatever has the new name unless `keep` is set.
-    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), keep: bool) -> nix::Result<()> {
-        self.change(from.0)?;
-        if keep && self.tree.lookup(to.0, to.1).is_ok() {
-            return Err(Errno::EEXIST);
+    /// Stops tracking the changes of a file that no longer exists.
+    fn forget_if_gone(&mut self, inode: u64) {
+        if self.tree.inode(inode).is_err() {
+            self.pending.forget(inode);
         }
-        self.tree.rename(from, to)
+    }
+
+    /// Renames, with the flags of `renameat2`.
+    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), flags: u32) -> nix::Result<()> {
+        self.name_changes(to.1);
+        self.change(from.0)?;
+        let (inode, replaced) = (self.tree.lookup(from.0, from.1)?, self.tree.lookup(to.0, to.1).ok());
+        let moved_directory = match flags {
+            libc::RENAME_EXCHANGE => self.tree.exchange(from, to)?,
+            libc::RENAME_NOREPLACE if replaced.is_some() => return Err(Errno::EEXIST),
+            0 | libc::RENAME_NOREPLACE => self.tree.rename(from, to)?,
+            _ => return Err(Errno::EINVAL),
+        };
+        if let (0, Some(replaced)) = (flags, replaced) {
+            self.pending.order(inode);
+            self.forget_if_gone(replaced);
+        }
+        match self.model {
+            Model::Ext4 if moved_directory => self.commit(),
+            Model::Posix if moved_directory => self.tree.sync_directories([to.0].into()),
+            _ => Ok(()),
+        }
     }
 
     /// Opens a file, perhaps for writing. Returns what the other calls know it by.
@@ -177,7 +259,12 @@ impl Volume {
 
     /// Closes a file.
     pub(crate) fn close_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
-        if handle == self.epoch { self.tree.close(inode) } else { Ok(()) }
+        if handle == self.epoch {
+            self.pending.closed(inode);
+            self.tree.close(inode)?;
+            self.forget_if_gone(inode);
+        }
+        Ok(())
     }
 
     /// Whether what was opened is still open.
@@ -201,6 +288,8 @@ impl Volume {
     pub(crate) fn write(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8], sync: bool) -> nix::Result<()> {
         self.check(handle)?;
         self.count(inode, |counters| &mut counters.writes);
+        let own = self.is_own(inode);
+        self.modifications += u64::from(!own);
         let end = offset.saturating_add(data.len() as u64);
         if end > MAX_LENGTH {
             return Err(Errno::EFBIG);
@@ -214,37 +303,72 @@ impl Volume {
             Ok(())
         })?;
         self.tree.inode_mut(inode)?.touch();
-        if !self.tree.inode(inode)?.own {
-            self.latest = Some(Write { inode, offset, length: data.len() as u64 });
+        if !own {
+            self.pending.written(inode);
+            if self.recent.len() == MAX_RECENT {
+                self.recent.pop_front();
+            }
+            self.recent.push_back(Write { inode, offset, length: data.len() as u64 });
         }
         if self.unsynced > MAX_UNSYNCED {
             self.write_back()?;
         }
-        if sync { self.sync(inode) } else { Ok(()) }
+        if sync { self.sync_file(inode, handle) } else { Ok(()) }
     }
 
-    /// Cuts a file off, or makes it longer.
+    /// Sets the length of a file.
     pub(crate) fn truncate(&mut self, inode: u64, size: u64) -> nix::Result<()> {
         if size > MAX_LENGTH {
             return Err(Errno::EFBIG);
         }
-        self.change(inode)?;
-        if size > self.tree.content(inode)?.0.size() {
-            self.grow(inode)?;
-        }
-        self.tracked(inode, |content, _| {
+        let grows = size > self.tree.content(inode)?.0.size();
+        self.resize(inode, grows, size == 0, |content, _| {
             content.truncate(size);
             Ok(())
-        })?;
+        })
+    }
+
+    /// `fallocate`: reserves, punches or zeroes a range.
+    pub(crate) fn allocate(&mut self, inode: u64, handle: u64, range: Range<u64>, mode: i32) -> nix::Result<()> {
+        self.check(handle)?;
+        let zeroing = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE;
+        if mode & !(zeroing | libc::FALLOC_FL_KEEP_SIZE) != 0 {
+            return Err(Errno::EOPNOTSUPP);
+        }
+        let (end, size) = (range.end, self.tree.content(inode)?.0.size());
+        let grows = end > size && mode & libc::FALLOC_FL_PUNCH_HOLE == 0;
+        if grows && end > MAX_LENGTH {
+            return Err(Errno::EFBIG);
+        }
+        self.resize(inode, grows, false, |content, object| {
+            if mode & zeroing != 0 {
+                content.punch(object, range)?;
+            }
+            if grows && mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
+                content.truncate(end);
+            }
+            Ok(())
+        })
+    }
+
+    /// Changes the length or the allocation of a file.
+    fn resize(
+        &mut self,
+        inode: u64,
+        grows: bool,
+        empties: bool,
+        work: impl FnOnce(&mut Content, &fs::File) -> io::Result<()>,
+    ) -> nix::Result<()> {
+        let own = self.is_own(inode);
+        self.modifications += u64::from(!own);
+        if grows { self.grow(inode) } else { self.change(inode) }?;
+        self.tracked(inode, work)?;
+        if !own {
+            self.pending.resized(inode, empties);
+        }
         self.tree.inode_mut(inode)?.touch();
         self.tree.rest(inode);
         Ok(())
-    }
-
-    /// Makes a file at least so long.
-    pub(crate) fn allocate(&mut self, inode: u64, handle: u64, end: u64) -> nix::Result<()> {
-        self.check(handle)?;
-        if end > self.tree.content(inode)?.0.size() { self.truncate(inode, end) } else { self.change(inode) }
     }
 
     /// Changes permissions or owners.
@@ -258,59 +382,10 @@ impl Volume {
             let (_, object) = self.tree.content(inode)?;
             permit(object, mode).map_err(|error| errno(&error))?;
             self.tree.rest(inode);
+        } else if let Some(path) = self.tree.durable_path(inode) {
+            self.tree.backing.permit_directory(&path, mode)?;
         }
         Ok(())
-    }
-
-    /// A sync of an open file.
-    pub(crate) fn sync_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
-        self.check(handle)?;
-        self.sync(inode)
-    }
-
-    fn sync(&mut self, inode: u64) -> nix::Result<()> {
-        self.count(inode, |counters| &mut counters.syncs);
-        let dirty = self.tree.content(inode)?.0.is_dirty();
-        if self.conditions.read_only && dirty {
-            return self.change(inode);
-        }
-        match self.conditions.syncs {
-            Syncs::Work => {
-                let content = &*self.tree.content(inode)?.0;
-                self.flips.retain(|flip| flip.inode != inode || !content.replaces(flip.offset));
-                self.tracked(inode, |content, object| content.sync(object))?;
-                self.latest.take_if(|latest| latest.inode == inode);
-                Ok(())
-            }
-            Syncs::Lie => {
-                self.count(inode, |counters| &mut counters.syncs_lied);
-                Ok(())
-            }
-            Syncs::Fail => {
-                self.count(inode, |counters| &mut counters.syncs_failed);
-                self.tracked(inode, |content, _| {
-                    content.fail_sync();
-                    Ok(())
-                })?;
-                Err(Errno::EIO)
-            }
-        }
-    }
-
-    /// A sync of a directory.
-    pub(crate) fn sync_directory(&mut self, inode: u64) -> nix::Result<()> {
-        self.count(inode, |counters| &mut counters.syncs);
-        match self.conditions.syncs {
-            Syncs::Work => self.tree.sync_directory(inode),
-            Syncs::Lie => {
-                self.count(inode, |counters| &mut counters.syncs_lied);
-                Ok(())
-            }
-            Syncs::Fail => {
-                self.count(inode, |counters| &mut counters.syncs_failed);
-                Err(Errno::EIO)
-            }
-        }
     }
 
     /// Does something to a file's content and keeps account of what is unsynced.
@@ -354,113 +429,6 @@ impl Volume {
             Err(errno) => Err(errno),
         }
     }
-
-    /// The power fails: what is not durable is gone, and nothing is open any more. With a seed, the
-    /// latest write survives in part.
-    pub(crate) fn power_loss(&mut self, torn: Option<Seed>) -> nix::Result<Loss> {
-        let mut loss = Loss::default();
-        let durable = self.tree.durable_files();
-        if let (Some(seed), Some(Write { inode, offset, length })) = (torn, self.latest)
-            && durable.values().any(|at| *at == inode)
-        {
-            let (content, object) = self.tree.content(inode)?;
-            let torn = content.tear(object, offset, length, seed).map_err(|error| errno(&error))?;
-            (loss.bytes, loss.torn) = torn;
-        }
-        let kept: std::collections::BTreeSet<u64> = durable.into_values().collect();
-        for (number, inode) in &self.tree.inodes {
-            if let Kind::File(content) = &inode.kind
-                && inode.names > 0
-                && !inode.own
-            {
-                loss.bytes += if kept.contains(number) { content.unsynced() } else { content.size() };
-            }
-        }
-        loss.names = self.tree.forget()?;
-        self.flips.retain(|flip| self.tree.inodes.contains_key(&flip.inode));
-        self.latest = None;
-        self.unsynced = 0;
-        self.epoch += 1;
-        self.counters.power_losses += 1;
-        self.counters.bytes_lost += loss.bytes;
-        self.counters.names_lost += loss.names;
-        self.counters.bytes_torn += loss.torn;
-        Ok(loss)
-    }
-
-    /// Flips a bit of a durable byte that programs see, in a file chosen by the seed; not of a zero
-    /// if there is anything else, since files are often filled up with those. Returns nothing if
-    /// there is no such byte.
-    pub(crate) fn flip(&mut self, seed: Seed) -> nix::Result<Option<Flip>> {
-        let files: Vec<(PathBuf, u64)> = self
-            .tree
-            .durable_files()
-            .into_iter()
-            .filter(|(_, inode)| self.tree.inode(*inode).is_ok_and(|inode| !inode.own))
-            .collect();
-        for (at, file) in duress_seed::shuffled(seed, &[0], files.len()).into_iter().enumerate() {
-            let (path, inode) = &files[file];
-            let (content, object) = self.tree.content(*inode)?;
-            let length = content.durable_size();
-            let found =
-                find(content, object, seed.decide(&[1, at as u64]).below(length)).map_err(|error| errno(&error))?;
-            let Some((offset, before)) = found else {
-                self.tree.rest(*inode);
-                continue;
-            };
-            let after = before ^ 1 << seed.decide(&[2]).below(8);
-            let flip = Flip { path: path.clone(), offset, before, after, inode: *inode };
-            object.write_all_at(&[after], offset).map_err(|error| errno(&error))?;
-            self.tree.rest(*inode);
-            self.counters.bits_flipped += 1;
-            self.flips.push(flip.clone());
-            return Ok(Some(flip));
-        }
-        Ok(None)
-    }
-
-    /// Flips a bit back, unless the byte has been overwritten or has gone since. Whether it has not.
-    pub(crate) fn mend(&mut self, flip: &Flip) -> nix::Result<bool> {
-        let Some(at) = self.flips.iter().position(|other| other == flip) else { return Ok(false) };
-        self.flips.swap_remove(at);
-        let Ok((content, object)) = self.tree.content(flip.inode) else { return Ok(false) };
-        let there = flip.offset < content.durable_size();
-        if there {
-            object.write_all_at(&[flip.before], flip.offset).map_err(|error| errno(&error))?;
-        }
-        self.tree.rest(flip.inode);
-        Ok(there)
-    }
-
-    /// Whether a flipped bit is neither mended nor overwritten.
-    pub(crate) fn is_damaged(&self) -> bool {
-        !self.flips.is_empty()
-    }
-}
-
-/// The first byte at or behind a place, round the end, that is durable and visible, and not zero
-/// if there is one.
-fn find(content: &Content, object: &fs::File, place: u64) -> io::Result<Option<(u64, u8)>> {
-    let length = content.durable_size();
-    let mut zero = None;
-    let mut buffer = vec![0; 64 << 10];
-    for (from, to) in [(place, length), (0, place)] {
-        let mut at = from;
-        while at < to {
-            let part = &mut buffer[..(to - at).min(64 << 10) as usize];
-            object.read_exact_at(part, at)?;
-            for (offset, byte) in (at..).zip(part.iter().copied()) {
-                match byte {
-                    0 if zero.is_none() && content.shows(offset) => zero = Some((offset, 0)),
-                    0 => {}
-                    byte if content.shows(offset) => return Ok(Some((offset, byte))),
-                    _ => {}
-                }
-            }
-            at += part.len() as u64;
-        }
-    }
-    Ok(zero)
 }
 
 impl Tree {

@@ -184,6 +184,10 @@ pub enum HostHarm {
     PowerLoss {
         /// Whether the last unsynced write may survive in part, instead of not at all.
         torn: bool,
+        /// Whether a later unsynced write may survive an earlier one.
+        reorder: bool,
+        /// The durability rules of the disks. All power losses of a run have the same.
+        model: DiskModel,
     },
     /// The disks of nodes misbehave.
     Disk(DiskHarm),
@@ -201,6 +205,16 @@ pub fn tampered(harms: &[HostHarm]) -> (Share, Duration) {
         HostHarm::Stall(by) => (lies, stalls.max(*by)),
         _ => (lies, stalls),
     })
+}
+
+/// The rules that decide when a change to a disk becomes durable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum DiskModel {
+    /// Like ext4 with its default mount options.
+    #[default]
+    Ext4,
+    /// Only what POSIX guarantees.
+    Posix,
 }
 
 /// What a disk does.
@@ -244,6 +258,16 @@ impl LinkHarm {
 }
 
 impl HostHarm {
+    /// A power loss under the default disk model, without reordering.
+    pub const fn power_loss(torn: bool) -> HostHarm {
+        HostHarm::PowerLoss { torn, reorder: false, model: DiskModel::Ext4 }
+    }
+
+    /// The disk model that this fault needs, if it depends on one.
+    pub fn disk_model(&self) -> Option<DiskModel> {
+        if let HostHarm::PowerLoss { model, .. } = self { Some(*model) } else { None }
+    }
+
     /// The kind of a fault that does this.
     pub fn kind(&self) -> Kind {
         match self {
@@ -359,8 +383,16 @@ impl fmt::Display for HostHarm {
                     Clocks::All => f.write_str(" of all clocks"),
                 }
             }
-            HostHarm::PowerLoss { torn: false } => write!(f, "{kind}"),
-            HostHarm::PowerLoss { torn: true } => write!(f, "{kind} with torn writes"),
+            HostHarm::PowerLoss { torn, reorder, model } => {
+                let writes = match (torn, reorder) {
+                    (false, false) => "",
+                    (true, false) => " with torn writes",
+                    (false, true) => " with reordered writes",
+                    (true, true) => " with torn and reordered writes",
+                };
+                let model = if *model == DiskModel::Posix { " under the POSIX disk model" } else { "" };
+                write!(f, "{kind}{writes}{model}")
+            }
             HostHarm::Disk(DiskHarm::Slow(by)) => write!(f, "{kind} by {by:?}"),
             HostHarm::Lie(share) => write!(f, "{kind}: {share} of messages forged"),
             HostHarm::Stall(by) => write!(f, "{kind}: decisive messages wait {by:?}"),

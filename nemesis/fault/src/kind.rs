@@ -128,7 +128,7 @@ impl Kind {
             Kind::ClockRate => clock(Clocks::All, &[500, -500, 50_000, -50_000].map(ClockChange::Rate)),
             Kind::ClockStrobe => clock(Clocks::Wall, &[ClockChange::Strobe { by: nanos(200), every: ms(10) }]),
             Kind::ClockFreeze => clock(Clocks::Wall, &[ClockChange::Freeze]),
-            Kind::PowerLoss => hosts(&[false, true].map(|torn| HostHarm::PowerLoss { torn })),
+            Kind::PowerLoss => hosts(&[false, true].map(HostHarm::power_loss)),
             Kind::SlowDisk => disk(DiskHarm::Slow(ms(20))),
             Kind::FullDisk => disk(DiskHarm::Full),
             Kind::ReadOnlyDisk => disk(DiskHarm::ReadOnly),

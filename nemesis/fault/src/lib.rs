@@ -18,7 +18,7 @@ mod trigger;
 
 pub use duress_seed::Shape;
 pub use grudge::{Grudge, Sides};
-pub use harm::{Checksum, ClockChange, Clocks, DiskHarm, HostHarm, LinkHarm, Nanos, SLICE, Share, tampered};
+pub use harm::{Checksum, ClockChange, Clocks, DiskHarm, DiskModel, HostHarm, LinkHarm, Nanos, SLICE, Share, tampered};
 pub use kind::{Kind, On};
 pub use plan::Plan;
 pub use resolve::{Effect, Resolved, Unresolvable, View};

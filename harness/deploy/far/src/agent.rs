@@ -313,7 +313,7 @@ impl Agent {
         lock(&self.sidecar_logs).starting(&path);
         // Earlier lives wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
-        let process = self.host()?.spawn(spec)?;
+        let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
         let mut log = File::open(&path).map_err(Error::failed)?;
         log.seek(SeekFrom::Start(before)).map_err(Error::failed)?;
         let (told, tells) = mpsc::channel::<Vec<u8>>();
@@ -413,7 +413,10 @@ fn of_disk(disk: &dyn Disk, what: OfDisk) -> Result<Vec<u8>, Error> {
         OfDisk::Set(conditions) => said(&disk.set(conditions)),
         OfDisk::Counters => said(&disk.counters()),
         OfDisk::IsDamaged => said(&disk.is_damaged()),
-        OfDisk::PowerLoss(torn) => said(&disk.power_loss(torn.map(Seed))?),
+        OfDisk::CutPower(cut) => said(&disk.cut_power(cut)?),
+        OfDisk::SetModel(model) => said(&disk.set_model(model)?),
+        OfDisk::Checkpoint => said(&disk.checkpoint()?),
+        OfDisk::Modifications => said(&disk.modifications()),
         OfDisk::Flip(by) => said(&disk.flip(Seed(by))?),
         OfDisk::Mend(flip) => said(&disk.mend(&flip)?),
         OfDisk::Plant => said(&disk.plant()?),

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use duress_backend::clocks::{Change, Clock, Clocks, Enough, State, Watch, Whose};
-use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss};
+use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
 use duress_backend::links::Links;
 use duress_backend::{
     Captured, Error, Exit, HostSpec, Knocked, Lacking, Machines, Network, Options, Process, ProcessId, ProcessSpec,
@@ -268,7 +268,13 @@ impl Disks for Spread {
     fn mount(&self, host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error> {
         let Some(line) = self.line(host) else { return self.here.disks()?.mount(host, directory) };
         let number = line.ask_for_good(&Ask::Mount { directory: line.path(directory) })?;
-        Ok(Arc::new(FarDisk { line: line.clone(), number, before: Mutex::default(), counted: Mutex::default() }))
+        Ok(Arc::new(FarDisk {
+            line: line.clone(),
+            number,
+            before: Mutex::default(),
+            counted: Mutex::default(),
+            modifications: Mutex::default(),
+        }))
     }
 }
 
@@ -372,6 +378,8 @@ struct FarDisk {
     before: Mutex<Counters>,
     /// What it had done when it was last reached.
     counted: Mutex<Counters>,
+    /// Its modifications before the machine's last power loss, and those seen since.
+    modifications: Mutex<(u64, u64)>,
 }
 
 impl FarDisk {
@@ -404,12 +412,37 @@ impl Disk for FarDisk {
     }
 
     fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error> {
-        let loss = self.ask(OfDisk::PowerLoss(torn.map(|seed| seed.0)))?;
+        let cut = PowerCut { torn: torn.is_some(), reorder: false, seed: torn.map_or(0, |seed| seed.0) };
+        Ok(self.cut_power(cut)?.loss)
+    }
+
+    fn set_model(&self, model: Model) -> Result<(), Error> {
+        self.line.ask_for_good(&Ask::Disk { number: self.number, what: OfDisk::SetModel(model) })
+    }
+
+    fn checkpoint(&self) -> Result<(), Error> {
+        self.ask(OfDisk::Checkpoint)
+    }
+
+    fn modifications(&self) -> u64 {
+        let (earlier_boots, this_boot) = &mut *lock(&self.modifications);
+        if self.line.machine().is_none_or(Machine::is_at_hand)
+            && let Ok(now) = self.ask(OfDisk::Modifications)
+        {
+            *this_boot = now;
+        }
+        *earlier_boots + *this_boot
+    }
+
+    fn cut_power(&self, cut: PowerCut) -> Result<LossReport, Error> {
+        let loss = self.ask(OfDisk::CutPower(cut))?;
         if let Some(machine) = self.line.machine() {
             // What is durable is in files by now, and they are to be on the disk.
             self.line.ask::<()>(&Ask::Sync)?;
             let done = self.counters();
             *lock(&self.before) = done;
+            let modifications = self.modifications();
+            *lock(&self.modifications) = (modifications, 0);
             machine.cut_power()?;
         }
         Ok(loss)

@@ -31,3 +31,5 @@ pub use leftovers::{Leftover, MARK, leftovers};
 pub use local::{HostNamespace, Local, Neighbour, Outpost, Process, cpu_time_self, is_stand_in};
 pub use plug::{BACKEND, DISKS, stand_ins};
 pub use preflight::{Check, Preflight, preflight};
+
+pub use plug::disks::with_disk_of;

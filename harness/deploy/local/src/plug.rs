@@ -2,7 +2,7 @@
 //! fabric's links, clocks skewed by the vDSO, and FUSE disks.
 
 mod clocks;
-mod disks;
+pub(crate) mod disks;
 mod links;
 mod process;
 
@@ -134,7 +134,7 @@ impl Site for Here {
             let failed = |e| DeployError::kernel(format!("make {}", directory.display()), e);
             std::fs::create_dir_all(directory).map_err(failed)?;
         }
-        Ok(Arc::new(self.0.spawn(host, spec)?))
+        Ok(Arc::new(disks::with_disk_of(host, || self.0.spawn(host, spec))?))
     }
 
     fn links(&self) -> Result<&dyn Links, Lacking> {

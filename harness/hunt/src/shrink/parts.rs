@@ -152,7 +152,7 @@ mod tests {
                 number,
                 Duration::from_millis(at),
                 Duration::from_millis(100),
-                Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::PowerLoss { torn: true } },
+                Fault::Hosts { who: Selector::One, harm: duress_fault::HostHarm::power_loss(true) },
             )
         };
         let after = |number| Some(Trigger::Faults { numbers: [number].into(), turn: Turn::Ends });

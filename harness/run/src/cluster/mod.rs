@@ -18,9 +18,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use duress_backend::disks::Disk;
+use duress_backend::disks::{Disk, Model};
 use duress_backend::{Process, ProcessId, ProcessSpec, ProcessState, Resource, Site, Slowness};
 use duress_conductor::{Conductor, Wake};
+use duress_fault::DiskModel;
 use duress_fault::HostHarm;
 use duress_history::{EventKind, Host, NodeReport, Sample};
 use duress_seed::Seed;
@@ -51,6 +52,10 @@ pub(crate) struct Cluster {
     clients: Vec<Mutex<ClientHost>>,
     /// The nodes' disks, if the schedule does anything to them.
     disks: Vec<Arc<dyn Disk>>,
+    /// The durability model of all disks.
+    pub(crate) disk_model: DiskModel,
+    /// Whether a user, rather than a workload, decides what the nodes do.
+    pub(crate) is_manual: bool,
     /// Counts starts of nodes that have become ready.
     ready: Vec<watch::Sender<u64>>,
     /// How long a node may take to become ready.
@@ -146,7 +151,7 @@ impl Cluster {
         }
         // By hand anything may be done to them, where that can be had.
         let wanted = plan.hand.is_some() && site.disks().is_ok();
-        let disks = match wanted || plan.harms_disks() {
+        let disks: Vec<Arc<dyn Disk>> = match wanted || plan.harms_disks() {
             true => {
                 let disks = site.disks().map_err(duress_backend::Error::from)?;
                 let mount = |name: &Host| disks.mount(name, &data(&plan.directory, name));
@@ -155,6 +160,9 @@ impl Cluster {
             false => Vec::new(),
         };
         let skews = Skews::new(plan);
+        if plan.disk_model() == DiskModel::Posix {
+            disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
+        }
         let mut clients = Vec::new();
         for name in &plan.course.clients {
             skews.prepare(&*site, name);
@@ -181,6 +189,8 @@ impl Cluster {
             nodes: plan.course.nodes.iter().map(|_| Mutex::default()).collect(),
             clients,
             disks,
+            disk_model: plan.disk_model(),
+            is_manual: plan.hand.is_some(),
             ready: plan.course.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
             patience: plan.ready,
             power: Mutex::default(),

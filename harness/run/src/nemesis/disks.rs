@@ -1,13 +1,17 @@
 //! Faults of disks: what is wrong with the file systems under the nodes' data directories, and what
 //! system calls show of it.
 
+mod usage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::disks::{Call, Calls, Conditions, Counters, Disk, Flip, Loss, Syncs};
-use duress_fault::{DiskHarm, HostHarm, Resolved};
+use duress_backend::disks::{
+    Call, Calls, Conditions, Counters, Disk, Flip, LossReport, MAX_PROBE_DELAY, PowerCut, Syncs,
+};
+use duress_fault::{DiskHarm, Effect, HostHarm, Resolved};
 use duress_history::{Host, Stage};
 use duress_seed::Seed;
 use tokio::time::Instant;
@@ -29,13 +33,15 @@ pub(super) struct Force {
     /// The bits that each fault has flipped.
     flips: BTreeMap<(u64, Host), Flip>,
     /// What each fault's power loss took.
-    losses: BTreeMap<(u64, Host), Loss>,
+    losses: BTreeMap<(u64, Host), LossReport>,
     /// The power losses that have switched a machine off: what they took shows only when it is back.
     off: BTreeSet<(u64, Host)>,
     /// What was synced right before the latest power loss.
     planted: BTreeMap<Host, Vec<u8>>,
     /// What had happened on a disk before a fault.
     before: BTreeMap<(u64, Host), Counters>,
+    /// The modifications of all disks when the workload started.
+    at_start: u64,
 }
 
 impl Force {
@@ -81,11 +87,11 @@ impl Nemesis {
             }
         }
         match harm {
-            HostHarm::PowerLoss { torn } => {
+            HostHarm::PowerLoss { torn, reorder, .. } => {
                 self.harm_processes(resolved, HostHarm::Kill, force, real).await?;
                 for host in resolved.hosts.iter().filter(|_| real) {
                     let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
-                    let loss = blocking(move || disk.power_loss(torn.then_some(seed))).await??;
+                    let loss = blocking(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
                     force.disks.losses.insert((number, host.clone()), loss);
                     if self.disk(host)?.is_off() {
                         force.disks.off.insert((number, host.clone()));
@@ -99,8 +105,7 @@ impl Nemesis {
                         continue;
                     }
                     let (disk, seed) = (self.disk(host)?, self.seed_of("flip", number, host));
-                    let conditions = force.disks.conditions(host);
-                    disk.set(conditions);
+                    self.set_conditions(host, force.disks.conditions(host)).await?;
                     if harm == DiskHarm::BitFlip
                         && let Some(flip) = blocking(move || disk.flip(seed)).await??
                     {
@@ -111,6 +116,42 @@ impl Nemesis {
             _ => {}
         }
         Ok(())
+    }
+
+    async fn set_conditions(&self, host: &Host, conditions: Conditions) -> Result<(), RunError> {
+        let disk = self.disk(host)?;
+        blocking(move || disk.set(conditions)).await
+    }
+
+    /// A process that waits for a stalled disk reacts to no signal. Lifts the stalls of the nodes that a fault is
+    /// about to kill or stop, so that it takes effect on time. Returns those nodes.
+    pub(super) async fn lift_stalls(&self, resolved: &Resolved, force: &super::Force) -> Result<Vec<Host>, RunError> {
+        use HostHarm::{Kill, NewAddress, PowerLoss, Stop};
+        let signals = matches!(resolved.effect, Effect::Hosts(Kill | NewAddress | PowerLoss { .. } | Stop));
+        let mut lifted = Vec::new();
+        for host in resolved.hosts.iter().filter(|_| signals) {
+            let conditions = force.disks.conditions(host);
+            if conditions.slow > MAX_PROBE_DELAY && !self.disk(host)?.is_off() {
+                self.set_conditions(host, Conditions { slow: MAX_PROBE_DELAY, ..conditions }).await?;
+                lifted.push(host.clone());
+            }
+        }
+        Ok(lifted)
+    }
+
+    /// Undoes [`lift_stalls`](Self::lift_stalls).
+    pub(super) async fn restore_stalls(&self, hosts: Vec<Host>, force: &super::Force) -> Result<(), RunError> {
+        for host in hosts {
+            self.set_conditions(&host, force.disks.conditions(&host)).await?;
+        }
+        Ok(())
+    }
+
+    /// The disks of a power loss whose machines have yet to boot.
+    pub(super) fn machines_off(&self, resolved: &Resolved) -> Vec<Arc<dyn Disk>> {
+        let power_loss = matches!(resolved.effect, Effect::Hosts(HostHarm::PowerLoss { .. }));
+        let disks = resolved.hosts.iter().filter(|_| power_loss).filter_map(|host| self.disk(host).ok());
+        disks.filter(|disk| disk.is_off()).collect()
     }
 
     /// What is decided about one fault's deed to one disk.
@@ -137,8 +178,8 @@ impl Nemesis {
             if let Some(harms) = force.disks.harms.get_mut(host) {
                 harms.retain(|(other, _)| *other != number);
             }
-            let (disk, conditions) = (self.disk(host)?, force.disks.conditions(host));
-            disk.set(conditions);
+            self.set_conditions(host, force.disks.conditions(host)).await?;
+            let disk = self.disk(host)?;
             if let Some(flip) = force.disks.flips.get(&(number, host.clone())).cloned() {
                 blocking(move || disk.mend(&flip)).await??;
             }
@@ -176,7 +217,7 @@ impl Nemesis {
             _ => Found::default(),
         };
         let healed = match harm {
-            HostHarm::Disk(DiskHarm::Slow(by)) if stage == Stage::End => Some(by),
+            HostHarm::Disk(DiskHarm::Slow(by)) if stage == Stage::End => Some(by.min(MAX_PROBE_DELAY)),
             _ => None,
         };
         for host in &in_force.resolved.hosts {
@@ -215,6 +256,14 @@ impl Nemesis {
                 *found.figures.entry(name.into()).or_default() += now.saturating_sub(before) as f64;
             }
         }
+        let power_loss = matches!(harm, HostHarm::PowerLoss { .. });
+        // A power loss acts on earlier writes, the other faults on the calls during them.
+        if power_loss == (stage == Stage::Start) {
+            self.check_usage(in_force, power_loss, &force.disks, &mut found)?;
+        }
+        if power_loss && stage == Stage::Start {
+            usage::report_losses(in_force, &force.disks, &mut found);
+        }
         found.figures.retain(|_, figure| *figure > 0.0);
         Ok(found)
     }
@@ -227,7 +276,7 @@ impl Nemesis {
         };
         let disk = self.disk(host)?;
         let read = blocking(move || disk.planted()).await?;
-        let loss = force.disks.losses.get(key).copied().unwrap_or_default();
+        let loss = force.disks.losses.get(key).map(|report| report.loss).unwrap_or_default();
         let torn = if loss.torn > 0 { format!(", {} of a torn write kept", loss.torn) } else { String::new() };
         Ok(match read {
             Ok(bytes) if bytes == planted => Ok(format!(
@@ -318,6 +367,7 @@ impl Nemesis {
 /// What it shows, in words, if it is what these conditions make of a disk; and else what is not.
 fn against(answered: &Calls, claimed: &Conditions, healed: Option<Duration>) -> Result<String, String> {
     let Conditions { slow, full, read_only, read_error, syncs } = *claimed;
+    let slow = slow.min(MAX_PROBE_DELAY);
     let fails = |fails: bool, error: i32| if fails { Err(error) } else { Ok(()) };
     let write = fails(read_only, libc::EROFS);
     let mut calls = vec![
@@ -357,7 +407,7 @@ fn against(answered: &Calls, claimed: &Conditions, healed: Option<Duration>) -> 
         seen.push("syncs succeed and nothing is durable".into());
     }
     if !slow.is_zero() {
-        seen.push(format!("every call takes {:?} or more", answered.quickest));
+        seen.push(format!("calls are delayed (the probe's by {:?} or more)", answered.quickest));
     }
     if seen.is_empty() {
         seen.push("writes, syncs and reads work".into());

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_backend::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
-use duress_fault::{LinkHarm, Resolved};
+use duress_fault::{Effect, LinkHarm, Resolved};
 use duress_history::{Host, Stage};
 
 use super::{Found, InForce, Nemesis, blocking};
@@ -113,7 +113,7 @@ impl Nemesis {
 
     /// Frames of a fault's links so far that were harmed in its way; none for a fault of hosts.
     pub(super) async fn harmed_frames(self: &Arc<Self>, resolved: &Resolved) -> Result<u64, RunError> {
-        let duress_fault::Effect::Links(harm) = resolved.effect else { return Ok(0) };
+        let Effect::Links(harm) = resolved.effect else { return Ok(0) };
         let seen = self.look(&resolved.links).await?;
         Ok(seen.iter().map(|(_, counters)| harmed(&harm, counters)).sum())
     }
@@ -206,6 +206,27 @@ impl Nemesis {
         Ok(found)
     }
 
+    /// Evidence for a fault that is due before its probes finish: the links have its rules, and have applied them
+    /// to at least one frame. `None` if that is not so yet.
+    pub(super) async fn counter_evidence(
+        self: &Arc<Self>,
+        in_force: &InForce,
+        force: &super::Force,
+    ) -> Result<Option<Found>, RunError> {
+        let resolved = &in_force.resolved;
+        let frames = self.harmed_frames(resolved).await?.saturating_sub(in_force.harmed_before);
+        let hidden = matches!(resolved.effect, Effect::Links(harm)
+            if harm != LinkHarm::Cut && resolved.links.iter().all(|link| is_hidden(&harm, &force.links.rule(link))));
+        if (frames == 0 && !hidden) || !self.wrong_rules(resolved, &force.links).await?.is_empty() {
+            return Ok(None);
+        }
+        let links = resolved.links.len();
+        let word = if resolved.effect == Effect::Links(LinkHarm::Cut) { "dropped" } else { "harmed" };
+        let seen = format!("{links} links have the rule and applied it to {frames} frames; the probes were cut short");
+        let figures = [("links".into(), links as f64), (format!("frames_{word}").into(), frames as f64)].into();
+        Ok(Some(Found { seen: vec![seen], figures, ..Found::default() }))
+    }
+
     /// What is wrong with the rules in force on a fault's links.
     async fn wrong_rules(self: &Arc<Self>, resolved: &Resolved, force: &Force) -> Result<Vec<String>, RunError> {
         let seen = self.look(&resolved.links).await?;
@@ -279,6 +300,7 @@ impl Nemesis {
     async fn fire(self: &Arc<Self>, links: Vec<Link>, shots: Vec<Shots>) -> Result<Vec<Vec<Volley>>, RunError> {
         let nemesis = self.clone();
         blocking(move || {
+            let _alone = nemesis.probing.lock().unwrap_or_else(PoisonError::into_inner);
             let site = nemesis.links()?;
             shots.iter().map(|shots| Ok(site.volley(&links, shots)?)).collect()
         })
@@ -310,6 +332,7 @@ impl Nemesis {
     }
 
     fn probe_links(&self, rules: &BTreeMap<Link, Rule>, silence: Duration) -> Result<LinksMeasured, RunError> {
+        let _alone = self.probing.lock().unwrap_or_else(PoisonError::into_inner);
         let longest = rules.values().map(slowest).max().unwrap_or_default();
         let mut measured = LinksMeasured::default();
         for Probed { link, latency } in self.links()?.probe(silence + longest)? {

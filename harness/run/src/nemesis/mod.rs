@@ -3,6 +3,7 @@
 
 mod addresses;
 mod clocks;
+mod deadline;
 pub(crate) mod disks;
 mod links;
 mod lives;
@@ -27,6 +28,7 @@ use tokio::task::JoinHandle;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::{Progress, RunError};
+use deadline::Interrupted;
 
 /// Of what is wrong with a network so much is told.
 const TOLD: usize = 5;
@@ -41,6 +43,9 @@ pub(crate) struct Nemesis {
     /// Held while an order is obeyed and all that follows from it, so that a measurement sees one
     /// state, and nobody comes between the choice of whom a fault hits and its injection.
     force: Mutex<Force>,
+    /// Held while links are probed. Probes that a heal has interrupted run to their end in the background, and
+    /// must not mix with the next ones.
+    probing: std::sync::Mutex<()>,
 }
 
 /// What is in force. Faults may overlap, so everything is counted.
@@ -77,7 +82,15 @@ impl Nemesis {
         seed: Seed,
         sabotage: Vec<SmolStr>,
     ) -> Arc<Nemesis> {
-        Arc::new(Nemesis { cluster, clients, progress, seed, sabotage, force: Mutex::default() })
+        Arc::new(Nemesis {
+            cluster,
+            clients,
+            progress,
+            seed,
+            sabotage,
+            force: Mutex::default(),
+            probing: Default::default(),
+        })
     }
 
     /// Before anything is done, every host must reach every other.
@@ -165,18 +178,30 @@ impl Nemesis {
     ) {
         let mut orders = VecDeque::from(self.cluster.conducting.ask(told));
         while let Some(order) = orders.pop_front() {
-            match self.obey(order, force).await {
-                // What follows from an order comes before the next.
-                Ok(more) => more.into_iter().rev().for_each(|order| orders.push_front(order)),
-                Err(trouble) => {
+            let more = match self.obey(order.clone(), force).await {
+                Ok(more) => more,
+                Err(Interrupted::HealDue(number)) => {
+                    orders.push_front(order);
+                    self.cluster.conducting.ask(|conductor, _| conductor.heal(number))
+                }
+                Err(Interrupted::Failed(trouble)) => {
                     force.trouble.get_or_insert(trouble);
+                    continue;
+                }
+            };
+            // The consequences of an order come before the next order, except for the verification of a heal:
+            // that may wait for a node to start, and must not delay other heals.
+            for order in more.into_iter().rev() {
+                match order {
+                    Order::Measure { stage: Stage::End, .. } => orders.push_back(order),
+                    _ => orders.push_front(order),
                 }
             }
         }
     }
 
     /// Does one thing, and returns what is to be done then.
-    async fn obey(self: &Arc<Self>, order: Order, force: &mut Force) -> Result<Vec<Order>, RunError> {
+    async fn obey(self: &Arc<Self>, order: Order, force: &mut Force) -> Result<Vec<Order>, Interrupted> {
         let conducting = &self.cluster.conducting;
         match order {
             Order::Look { number } => {
@@ -184,18 +209,23 @@ impl Nemesis {
                 Ok(conducting.ask(|conductor, now| conductor.choose(number, &sight, now)))
             }
             Order::Apply { number, resolved } => {
-                if resolved.effect == Effect::Hosts(HostHarm::NewAddress) && !self.can_move(&resolved) {
-                    let why = "nodes of this target can't be told of each other's new addresses";
+                if let Some(why) = self.refusal(&resolved) {
                     return Ok(conducting.ask(|conductor, now| conductor.refused(number, why, now)));
                 }
-                let before = self.apply(number, resolved, force).await?;
+                // The state that the fault is to cause must not exist already.
+                let before = self.until_heal(self.measure_before(&resolved, force)).await?;
+                self.apply(number, resolved, force).await?;
                 let orders = conducting.ask(|conductor, now| conductor.applied(number, before, now));
                 self.note(force, number, Stage::Start);
                 Ok(orders)
             }
             Order::Measure { number, stage } => {
                 let in_force = of(force, number)?;
-                let found = self.measure(&in_force, force, stage).await?;
+                let probes = self.measure(&in_force, force, stage);
+                let found = match stage {
+                    Stage::Start => self.until_heal(self.verify_in_time(&in_force, force, probes)).await?,
+                    Stage::End => self.until_heal(probes).await?,
+                };
                 if stage == Stage::End {
                     force.faults.remove(&number);
                 }
@@ -203,6 +233,11 @@ impl Nemesis {
             }
             Order::Undo { number } => {
                 let in_force = of(force, number)?;
+                let booting = self.machines_off(&in_force.resolved);
+                if !booting.is_empty() {
+                    let boot = move || booting.iter().try_for_each(|disk| disk.wait_until_up());
+                    self.until_heal(async { Ok(blocking(boot).await??) }).await?;
+                }
                 self.undo(&in_force, force).await?;
                 // The measurement that follows waits for those who start.
                 let orders = conducting.ask(|conductor, now| conductor.undone(number, Vec::new(), now));
@@ -210,7 +245,7 @@ impl Nemesis {
                 Ok(orders)
             }
             Order::Start { node } => {
-                self.cluster.repair_node(node, self.cluster.patience).await?;
+                self.until_heal(self.cluster.repair_node(node, self.cluster.patience)).await?;
                 Ok(Vec::new())
             }
             // Crash loops keep their own time.
@@ -219,6 +254,19 @@ impl Nemesis {
                 conducting.obey(&order);
                 Ok(Vec::new())
             }
+        }
+    }
+
+    /// The reason why a fault cannot be injected into this cluster, if there is one.
+    fn refusal(&self, resolved: &Resolved) -> Option<&'static str> {
+        match resolved.effect {
+            Effect::Hosts(HostHarm::NewAddress) if !self.can_move(resolved) => {
+                Some("nodes of this target can't be told of each other's new addresses")
+            }
+            Effect::Hosts(harm) if harm.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
+                Some("the disks were mounted with another `model`; only the faults of the scenario can select it")
+            }
+            _ => None,
         }
     }
 
@@ -235,21 +283,15 @@ impl Nemesis {
         self.progress.fault(number, now);
     }
 
-    /// Applies a fault; returns what was not as it should be before.
-    async fn apply(
-        self: &Arc<Self>,
-        number: u64,
-        resolved: Resolved,
-        force: &mut Force,
-    ) -> Result<Vec<String>, RunError> {
-        // What a fault is said to change must have been otherwise before.
-        let before = self.measure_before(&resolved, force).await?;
+    /// Applies a fault.
+    async fn apply(self: &Arc<Self>, number: u64, resolved: Resolved, force: &mut Force) -> Result<(), RunError> {
         let harmed_before = self.harmed_frames(&resolved).await?;
         let in_force = Arc::new(InForce { number, resolved, harmed_before });
         force.faults.insert(number, in_force.clone());
         force.applying = number;
         let resolved = &in_force.resolved;
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
+        let unstalled = self.lift_stalls(resolved, force).await?;
         match resolved.effect {
             Effect::Links(harm) => self.harm_links(resolved, harm, force, real).await?,
             Effect::Hosts(HostHarm::Clock { clocks, change }) => {
@@ -260,7 +302,7 @@ impl Nemesis {
             Effect::Hosts(HostHarm::NewAddress) => self.harm_processes(resolved, HostHarm::Kill, force, real).await?,
             Effect::Hosts(harm) => self.harm_processes(resolved, harm, force, real).await?,
         }
-        Ok(before)
+        self.restore_stalls(unstalled, force).await
     }
 
     async fn undo(self: &Arc<Self>, in_force: &InForce, force: &mut Force) -> Result<(), RunError> {

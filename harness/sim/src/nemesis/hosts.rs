@@ -43,10 +43,12 @@ impl Running<'_> {
             // Machines know no other end than a sudden one.
             HostHarm::Kill | HostHarm::Shutdown | HostHarm::NewAddress | HostHarm::PowerLoss { .. } => {
                 self.s.nodes[host].crashed_by += 1;
-                self.kill(
-                    node,
-                    if let HostHarm::PowerLoss { torn } = harm { Death::PowerLoss { torn } } else { Death::Killed },
-                );
+                // A simulated disk holds one log and no directories, so both disk models treat it alike.
+                let death = match harm {
+                    HostHarm::PowerLoss { torn, reorder, .. } => Death::PowerLoss { torn, reorder },
+                    _ => Death::Killed,
+                };
+                self.kill(node, death);
                 self.node_is_back(node, true);
             }
             HostHarm::Stop => {

@@ -198,7 +198,7 @@ pub fn all_faults(plan: &SimPlan, leads: bool) -> Vec<Timed> {
         };
         let by = decide(1).between(Duration::from_millis(1), Duration::from_millis(40));
         let fault = match decide(2).below(9) {
-            0 => Fault::Hosts { who, harm: HostHarm::PowerLoss { torn: true } },
+            0 => Fault::Hosts { who, harm: HostHarm::power_loss(true) },
             1 => Fault::Hosts { who, harm: HostHarm::Disk(DiskHarm::Slow(by)) },
             2 => Fault::Hosts { who, harm: HostHarm::Disk(DiskHarm::Full) },
             3 => {

@@ -4,9 +4,11 @@
 //! its own in place of libtest's. It needs user namespaces and /dev/fuse; without them it says so
 //! and passes, unless `CI` is set, where it fails.
 
+mod differential;
 mod faults;
 mod model;
 mod posix;
+mod syncs;
 
 use std::fs;
 use std::os::fd::AsRawFd;
@@ -24,6 +26,14 @@ const TESTS: &[(&str, fn())] = &[
         "files_are_locked_mapped_and_used_after_their_removal",
         posix::files_are_locked_mapped_and_used_after_their_removal,
     ),
+    ("file_operations_match_a_plain_file_system", differential::file_operations_match_a_plain_file_system),
+    (
+        "a_listing_has_every_entry_once_while_the_directory_changes",
+        differential::a_listing_has_every_entry_once_while_the_directory_changes,
+    ),
+    ("sync_and_syncfs_make_everything_durable", syncs::sync_and_syncfs_make_everything_durable),
+    ("a_heal_releases_stalled_calls", syncs::a_heal_releases_stalled_calls),
+    ("the_page_cache_hides_no_fault", syncs::the_page_cache_hides_no_fault),
     ("many_unsynced_bytes_are_written_back", posix::many_unsynced_bytes_are_written_back),
     ("a_torn_write_survives_in_whole_sectors", faults::a_torn_write_survives_in_whole_sectors),
     ("power_losses_say_what_they_took", faults::power_losses_say_what_they_took),
@@ -65,7 +75,7 @@ fn enter_namespaces() -> Result<(), String> {
         .map_err(|error| format!("can't make mounts private: {error}"))
 }
 
-/// A disk over an empty directory, and a way round it to what is durable.
+/// A disk with the POSIX model over an empty directory, and a way round it to what is durable.
 struct Mounted {
     disk: Disk,
     root: PathBuf,
@@ -83,6 +93,7 @@ impl Mounted {
         let handle = fs::File::open(&root).unwrap();
         let under = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
         let disk = Disk::mount(&root).unwrap();
+        disk.set_model(duress_disk::Model::Posix);
         Mounted { disk, root, under, _handle: handle, _temporary: temporary }
     }
 

@@ -29,14 +29,16 @@ pub(crate) struct Model {
     /// The names that programs see, and the durable ones.
     directories: Vec<(Names, Names)>,
     moves: Vec<(usize, usize)>,
+    /// Whether a sync makes the names of all directories durable.
+    journaled: bool,
 }
 
 /// What is at every path: nothing is a directory.
 pub(crate) type Image = BTreeMap<String, Option<Vec<u8>>>;
 
 impl Model {
-    pub(crate) fn new() -> Model {
-        Model { files: Vec::new(), directories: vec![Default::default()], moves: Vec::new() }
+    pub(crate) fn new(journaled: bool) -> Model {
+        Model { files: Vec::new(), directories: vec![Default::default()], moves: Vec::new(), journaled }
     }
 
     fn node(&self, path: &str) -> Option<Node> {
@@ -171,7 +173,7 @@ impl Model {
 
     /// The names in a directory become durable, and those in directories that it shares a move with.
     fn settle(&mut self, directory: usize) {
-        let mut together = vec![directory];
+        let mut together = if self.journaled { (0..self.directories.len()).collect() } else { vec![directory] };
         let mut at = 0;
         while at < together.len() {
             for (a, b) in self.moves.clone() {

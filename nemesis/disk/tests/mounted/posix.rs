@@ -153,20 +153,22 @@ fn name_step() -> impl Strategy<Value = Step> {
 }
 
 pub(crate) fn calls_and_power_losses_do_as_the_naive_model() {
-    as_the_model(100, &prop::collection::vec(step(), 0..60));
+    as_the_model(100, false, &prop::collection::vec(step(), 0..60));
     let named = prop::collection::vec(content_step(), 0..40).prop_map(|steps| {
         let first = [Step::Create("a".into()), Step::Sync(String::new())];
         first.into_iter().chain(steps).collect()
     });
-    as_the_model(100, &named);
+    as_the_model(100, false, &named);
     let inside = prop::collection::vec(name_step(), 0..40).prop_map(|steps| {
         let first = [Step::Mkdir("a".into()), Step::Mkdir("b".into()), Step::Sync(String::new())];
         first.into_iter().chain(steps).collect()
     });
-    as_the_model(100, &inside);
+    as_the_model(100, false, &inside);
+    as_the_model(40, true, &inside);
 }
 
-fn as_the_model(cases: u32, steps: &impl Strategy<Value = Vec<Step>>) {
+/// With `journaled`, the disk has the ext4 model, and the steps must only change names.
+fn as_the_model(cases: u32, journaled: bool, steps: &impl Strategy<Value = Vec<Step>>) {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let same = |what: &str, found: Image, wanted: Image| {
         if found == wanted {
@@ -177,15 +179,22 @@ fn as_the_model(cases: u32, steps: &impl Strategy<Value = Vec<Step>>) {
     };
     let result = TestRunner::new(config).run(steps, |steps| {
         let Mounted { disk, root, under, _handle, _temporary } = Mounted::new();
-        let (mut model, mut syncs) = (Model::new(), Syncs::Work);
+        let (mut model, mut syncs) = (Model::new(journaled), Syncs::Work);
+        if journaled {
+            disk.set_model(duress_disk::Model::Ext4);
+        }
+        let started = std::time::Instant::now();
         for (number, step) in steps.iter().enumerate() {
             let wanted = by_model(&mut model, &mut syncs, step);
             let found = by_calls(&root, &disk, step);
             if found != wanted {
                 return Err(TestCaseError::fail(format!("step {number}, {step:?}: worked: {found}, wanted {wanted}")));
             }
-            same(&format!("durable after step {number}"), image(&under), model.image(true))?;
-            same(&format!("seen after step {number}"), image(&root), model.image(false))?;
+            let (durable, seen) = (image(&under), image(&root));
+            // On a very slow machine the journal may have committed by itself.
+            prop_assume!(!journaled || started.elapsed().as_secs() < 2);
+            same(&format!("durable after step {number}"), durable, model.image(true))?;
+            same(&format!("seen after step {number}"), seen, model.image(false))?;
         }
         disk.power_loss(None).unwrap();
         model.power_loss();

@@ -1,35 +1,53 @@
 //! Disks as FUSE file systems, and the system calls that show what is wrong with them.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use duress_backend::Error;
-use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss};
+use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
 use duress_disk::{OWN_PREFIX, apart};
 use duress_seed::Seed;
 
 /// The bytes that a probe writes over each other.
 const PROBE: usize = 512;
 
+/// The disk of each host. Like the mounts themselves, this belongs to the whole process.
+static MOUNTED: Mutex<BTreeMap<String, Weak<duress_disk::Disk>>> = Mutex::new(BTreeMap::new());
+
+/// Calls `spawn`, which starts a process. If a faulty disk was mounted for `host`, the `sync` and `syncfs` calls of
+/// that process and its descendants reach it.
+pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T {
+    let disk = MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).get(host).and_then(Weak::upgrade);
+    let Some(disk) = disk else { return spawn() };
+    let (spawned, intercepted) = duress_disk::intercept_syncs(&disk, spawn);
+    if let Err(error) = intercepted {
+        tracing::warn!(host, "sync and syncfs will make nothing durable: can't install a seccomp listener: {error}");
+    }
+    spawned
+}
+
 /// Those of this machine, whatever the host.
 pub(crate) struct Mounts;
 
 impl Disks for Mounts {
-    fn mount(&self, _host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error> {
+    fn mount(&self, host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error> {
         fs::create_dir_all(directory).map_err(Error::failed)?;
-        let disk = Mounted(duress_disk::Disk::mount(directory).map_err(Error::failed)?);
+        let disk = Mounted(Arc::new(duress_disk::Disk::mount(directory).map_err(Error::failed)?), Mutex::default());
         disk.prepare().map_err(Error::failed)?;
+        MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).insert(host.into(), Arc::downgrade(&disk.0));
         Ok(Arc::new(disk))
     }
 }
 
+/// A disk, and a lock on its probe file: a probe that its caller has abandoned may still be running.
 #[derive(Debug)]
-struct Mounted(duress_disk::Disk);
+struct Mounted(Arc<duress_disk::Disk>, Mutex<()>);
 
 impl Mounted {
     /// The file that probes use. Programs don't see it.
@@ -79,6 +97,23 @@ impl Disk for Mounted {
         self.0.power_loss(torn).map_err(Error::failed)
     }
 
+    fn cut_power(&self, cut: PowerCut) -> Result<LossReport, Error> {
+        self.0.cut_power(cut).map_err(Error::failed)
+    }
+
+    fn set_model(&self, model: Model) -> Result<(), Error> {
+        self.0.set_model(model);
+        Ok(())
+    }
+
+    fn checkpoint(&self) -> Result<(), Error> {
+        self.0.checkpoint().map_err(Error::failed)
+    }
+
+    fn modifications(&self) -> u64 {
+        self.0.modifications()
+    }
+
     fn flip(&self, seed: Seed) -> Result<Option<Flip>, Error> {
         self.0.flip(seed).map_err(Error::failed)
     }
@@ -88,6 +123,7 @@ impl Disk for Mounted {
     }
 
     fn plant(&self) -> Result<Vec<u8>, Error> {
+        let _alone = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         apart(|| {
             let Ok(file) = OpenOptions::new().write(true).open(self.own_file()) else { return };
             // What can't be written or synced now is a fault's doing, and not what is looked for here.
@@ -111,6 +147,7 @@ impl Disk for Mounted {
     }
 
     fn probe(&self) -> Calls {
+        let _alone = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         let (path, written) = (self.own_file(), fresh());
         let mut timer = Timer(Duration::MAX);
         let (write, sync, grow) = apart(|| match OpenOptions::new().write(true).open(&path) {

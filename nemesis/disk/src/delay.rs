@@ -1,0 +1,74 @@
+//! The replies that a slow disk holds back.
+
+use std::fmt;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A queue of delayed replies. Each has a blocked caller, which bounds their number.
+#[derive(Default)]
+pub(crate) struct Delays {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    held: Vec<Held>,
+    closed: bool,
+}
+
+struct Held {
+    since: Instant,
+    delay: Duration,
+    send: Box<dyn FnOnce() + Send>,
+}
+
+impl fmt::Debug for Delays {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Delays").finish_non_exhaustive()
+    }
+}
+
+impl Delays {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Calls `send` after `delay`.
+    pub(crate) fn hold(&self, delay: Duration, send: impl FnOnce() + Send + 'static) {
+        self.lock().held.push(Held { since: Instant::now(), delay, send: Box::new(send) });
+        self.changed.notify_one();
+    }
+
+    /// Shortens the delay of every held reply to at most `limit`: a stall ends when its fault is healed.
+    pub(crate) fn shorten(&self, limit: Duration) {
+        self.lock().held.iter_mut().for_each(|held| held.delay = held.delay.min(limit));
+        self.changed.notify_one();
+    }
+
+    /// Makes [`run`](Self::run) send all held replies and return.
+    pub(crate) fn close(&self) {
+        self.lock().closed = true;
+        self.changed.notify_one();
+    }
+
+    /// Sends replies as they become due, until the queue is closed.
+    pub(crate) fn run(&self) {
+        let mut state = self.lock();
+        loop {
+            let (now, closed) = (Instant::now(), state.closed);
+            let due: Vec<Held> = state.held.extract_if(.., |held| closed || held.since + held.delay <= now).collect();
+            if !due.is_empty() {
+                drop(state);
+                due.into_iter().for_each(|held| (held.send)());
+                state = self.lock();
+            } else if closed {
+                return;
+            } else if let Some(next) = state.held.iter().map(|held| held.since + held.delay).min() {
+                state = self.changed.wait_timeout(state, next - now).unwrap_or_else(PoisonError::into_inner).0;
+            } else {
+                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            }
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The durable names, which the backing directory mirrors.
+//!
+//! Names become durable a directory at a time. Two rules make renames atomic. A file that was moved between
+//! directories is durable in both once either is synced. A directory that moves to another parent is synced at once
+//! (by the volume), so that the durable tree never has a cycle. Permissions and owners are durable at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+
+use super::{Directory, Inode, Kind, Names, ROOT, Tree, is_own};
+
+impl Tree {
+    /// Makes all names durable.
+    pub(crate) fn sync_changed_directories(&mut self) -> nix::Result<()> {
+        self.sync_directories(self.changed.clone())
+    }
+
+    /// Makes the names in these directories durable.
+    pub(crate) fn sync_directories(&mut self, mut together: BTreeSet<u64>) -> nix::Result<()> {
+        loop {
+            let before = together.len();
+            for (a, b) in &self.moves {
+                if together.contains(a) || together.contains(b) {
+                    together.extend([*a, *b]);
+                }
+            }
+            if together.len() == before {
+                break;
+            }
+        }
+        self.moves.retain(|(a, _)| !together.contains(a));
+        self.changed.retain(|inode| !together.contains(inode));
+        // New names first, so that nothing that was moved is nowhere.
+        let mut gone = Vec::new();
+        for inode in together {
+            // Syncing its parent may have released it.
+            if self.inodes.contains_key(&inode) {
+                gone.push((inode, self.show_new(inode)?));
+            }
+        }
+        for (inode, names) in gone {
+            self.hide_gone(inode, names)?;
+        }
+        Ok(())
+    }
+
+    /// Makes a directory's new names durable. Returns the durable ones that it doesn't have any more.
+    fn show_new(&mut self, inode: u64) -> nix::Result<Names> {
+        let Directory { entries, durable, .. } = self.directory(inode)?;
+        let differs = |other: &Names, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
+        let owned = |(name, inode): (&OsString, &u64)| (name.clone(), *inode);
+        let new: Names = entries.iter().filter(|entry| differs(durable, entry)).map(owned).collect();
+        let mut gone: Names = durable.iter().filter(|entry| differs(entries, entry)).map(owned).collect();
+        let place = self.durable_path(inode);
+        for (name, child) in new {
+            let path = place.as_ref().map(|place| place.join(&name));
+            if let Some(old) = gone.remove(&name) {
+                // Only a file's name passes to another file in one step.
+                let is_file = |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, Kind::File(_)));
+                let files = [old, child].iter().all(is_file);
+                if let Some(path) = &path
+                    && !files
+                {
+                    self.backing.hide(path)?;
+                }
+                self.directory_mut(inode)?.durable.remove(&name);
+                self.release(old, inode, &name)?;
+            }
+            if let Some(path) = &path {
+                self.show(path, child)?;
+            }
+            self.directory_mut(inode)?.durable.insert(name.clone(), child);
+            let shown = self.inode_mut(child)?;
+            shown.durable_names += 1;
+            if let Kind::Directory(directory) = &mut shown.kind {
+                directory.home = Some((inode, name));
+            }
+        }
+        Ok(gone)
+    }
+
+    /// Makes it durable that a directory doesn't have these names any more.
+    fn hide_gone(&mut self, inode: u64, gone: Names) -> nix::Result<()> {
+        if !self.inodes.contains_key(&inode) {
+            return Ok(());
+        }
+        let place = self.durable_path(inode);
+        for (name, child) in gone {
+            if let Some(place) = &place {
+                self.backing.hide(&place.join(&name))?;
+            }
+            self.directory_mut(inode)?.durable.remove(&name);
+            self.release(child, inode, &name)?;
+        }
+        Ok(())
+    }
+
+    /// An inode has lost its durable name in `parent`.
+    fn release(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
+        let released = self.inode_mut(inode)?;
+        released.durable_names -= 1;
+        if let Kind::Directory(directory) = &mut released.kind
+            && directory.home.as_ref().is_some_and(|home| home.0 == parent && home.1 == name)
+        {
+            directory.home = None;
+        }
+        self.collect(inode)
+    }
+
+    /// Puts what is durable of an inode into the backing directory.
+    fn show(&self, path: &Path, inode: u64) -> nix::Result<()> {
+        let mut waiting = vec![(path.to_path_buf(), inode)];
+        while let Some((path, inode)) = waiting.pop() {
+            let Inode { kind, owner, .. } = self.inode(inode)?;
+            match kind {
+                Kind::File(_) => self.backing.show(inode, &path)?,
+                Kind::Link(target) => self.backing.make_link(target, &path)?,
+                Kind::Special(file_type) => self.backing.make_special(&path, *file_type, owner.mode)?,
+                Kind::Directory(directory) => {
+                    self.backing.make_directory(&path, owner.mode)?;
+                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The path of a directory in the backing directory, if all of it is durable.
+    pub(crate) fn durable_path(&self, inode: u64) -> Option<PathBuf> {
+        let mut names = Vec::new();
+        let mut at = inode;
+        while at != ROOT {
+            let (parent, name) = self.directory(at).ok()?.home.as_ref()?;
+            names.push(name);
+            at = *parent;
+        }
+        Some(names.into_iter().rev().collect())
+    }
+
+    /// Only what is durable is left, and nothing is open. Returns how many names are lost: that
+    /// were not durable, or were removed and are back.
+    pub(crate) fn forget(&mut self) -> nix::Result<u64> {
+        let mut lost = 0;
+        self.moves.clear();
+        self.changed.clear();
+        for inode in self.inodes.values_mut() {
+            (inode.names, inode.durable_names, inode.opens) = (0, 0, 0);
+            inode.object = None;
+            match &mut inode.kind {
+                Kind::File(content) => drop(content.forget()),
+                Kind::Directory(directory) => {
+                    let differs = |name: &&OsString| directory.entries.get(*name) != directory.durable.get(*name);
+                    let all: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
+                    lost += all.iter().filter(|name| differs(name) && !is_own(name)).count() as u64;
+                    directory.entries = directory.durable.clone();
+                }
+                Kind::Link(_) | Kind::Special(_) => {}
+            }
+        }
+        let mut waiting = vec![ROOT];
+        while let Some(at) = waiting.pop() {
+            let children: Vec<u64> = self.directory(at)?.durable.values().copied().collect();
+            for child in children {
+                let inode = self.inode_mut(child)?;
+                (inode.names, inode.durable_names) = (inode.names + 1, inode.durable_names + 1);
+                if let Kind::Directory(directory) = &mut inode.kind {
+                    directory.parent = at;
+                    waiting.push(child);
+                }
+            }
+        }
+        let root = self.inode_mut(ROOT)?;
+        (root.names, root.durable_names) = (1, 1);
+        let unreachable: Vec<u64> =
+            self.inodes.iter().filter(|(_, inode)| inode.names == 0).map(|(number, _)| *number).collect();
+        for inode in unreachable {
+            if let Some(Inode { kind: Kind::File(_), .. }) = self.inodes.remove(&inode) {
+                self.backing.remove(inode)?;
+            }
+        }
+        Ok(lost)
+    }
+
+    /// The files with a durable name, by it.
+    pub(crate) fn durable_files(&self) -> BTreeMap<PathBuf, u64> {
+        let mut files = BTreeMap::new();
+        let mut waiting = vec![(PathBuf::new(), ROOT)];
+        while let Some((path, inode)) = waiting.pop() {
+            match self.inodes.get(&inode).map(|inode| &inode.kind) {
+                Some(Kind::File(_)) => drop(files.insert(path, inode)),
+                Some(Kind::Directory(directory)) => {
+                    waiting.extend(directory.durable.iter().map(|(name, child)| (path.join(name), *child)));
+                }
+                _ => {}
+            }
+        }
+        files
+    }
+}

@@ -1,0 +1,87 @@
+//! Bit flips in durable data, and their repair.
+
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use duress_seed::Seed;
+
+use super::{Flip, Volume};
+use crate::content::Content;
+use crate::tree::errno;
+
+impl Volume {
+    /// Flips a bit of a durable byte that programs see, in a file chosen by the seed; not of a zero
+    /// if there is anything else, since files are often filled up with those. Returns nothing if
+    /// there is no such byte.
+    pub(crate) fn flip(&mut self, seed: Seed) -> nix::Result<Option<Flip>> {
+        let files: Vec<(PathBuf, u64)> = self
+            .tree
+            .durable_files()
+            .into_iter()
+            .filter(|(_, inode)| self.tree.inode(*inode).is_ok_and(|inode| !inode.own))
+            .collect();
+        for (at, file) in duress_seed::shuffled(seed, &[0], files.len()).into_iter().enumerate() {
+            let (path, inode) = &files[file];
+            let (content, object) = self.tree.content(*inode)?;
+            let length = content.durable_size();
+            let found =
+                find(content, object, seed.decide(&[1, at as u64]).below(length)).map_err(|error| errno(&error))?;
+            let Some((offset, before)) = found else {
+                self.tree.rest(*inode);
+                continue;
+            };
+            let after = before ^ 1 << seed.decide(&[2]).below(8);
+            let flip = Flip { path: path.clone(), offset, before, after, inode: *inode };
+            object.write_all_at(&[after], offset).map_err(|error| errno(&error))?;
+            self.tree.rest(*inode);
+            self.counters.bits_flipped += 1;
+            self.flips.push(flip.clone());
+            return Ok(Some(flip));
+        }
+        Ok(None)
+    }
+
+    /// Flips a bit back, unless the byte has been overwritten or has gone since. Whether it has not.
+    pub(crate) fn mend(&mut self, flip: &Flip) -> nix::Result<bool> {
+        let Some(at) = self.flips.iter().position(|other| other == flip) else { return Ok(false) };
+        self.flips.swap_remove(at);
+        let Ok((content, object)) = self.tree.content(flip.inode) else { return Ok(false) };
+        let there = flip.offset < content.durable_size();
+        if there {
+            object.write_all_at(&[flip.before], flip.offset).map_err(|error| errno(&error))?;
+        }
+        self.tree.rest(flip.inode);
+        Ok(there)
+    }
+
+    /// Whether a flipped bit is neither mended nor overwritten.
+    pub(crate) fn is_damaged(&self) -> bool {
+        !self.flips.is_empty()
+    }
+}
+
+/// The first byte at or behind a place, round the end, that is durable and visible, and not zero
+/// if there is one.
+fn find(content: &Content, object: &fs::File, place: u64) -> io::Result<Option<(u64, u8)>> {
+    let length = content.durable_size();
+    let mut zero = None;
+    let mut buffer = vec![0; 64 << 10];
+    for (from, to) in [(place, length), (0, place)] {
+        let mut at = from;
+        while at < to {
+            let part = &mut buffer[..(to - at).min(64 << 10) as usize];
+            object.read_exact_at(part, at)?;
+            for (offset, byte) in (at..).zip(part.iter().copied()) {
+                match byte {
+                    0 if zero.is_none() && content.shows(offset) => zero = Some((offset, 0)),
+                    0 => {}
+                    byte if content.shows(offset) => return Ok(Some((offset, byte))),
+                    _ => {}
+                }
+            }
+            at += part.len() as u64;
+        }
+    }
+    Ok(zero)
+}
