@@ -9,6 +9,23 @@ use duress_history::Host;
 
 /// Replaces every placeholder by what `hole` makes of it.
 pub(crate) fn fill(text: &str, hole: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
+    fill_in_context(text, &mut |name, _| hole(name))
+}
+
+/// The text on both sides of a placeholder, which decides how its value is escaped.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context<'a> {
+    /// The output so far, with earlier placeholders replaced.
+    pub(crate) before: &'a str,
+    /// The rest of the template.
+    pub(crate) after: &'a str,
+}
+
+/// Like [`fill`], but `hole` also receives the text around each placeholder.
+pub(crate) fn fill_in_context(
+    text: &str,
+    hole: &mut dyn FnMut(&str, Context<'_>) -> Result<String, String>,
+) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('{') {
@@ -27,7 +44,10 @@ pub(crate) fn fill(text: &str, hole: &mut dyn FnMut(&str) -> Result<String, Stri
         let inner = &rest[1..end];
         match escaped {
             true => filled.push_str(inner),
-            false => filled.push_str(&hole(inner)?),
+            false => {
+                let replacement = hole(inner, Context { before: &filled, after: &rest[end + 1..] })?;
+                filled.push_str(&replacement);
+            }
         }
         rest = &rest[end + 1..];
     }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
 
 use amqprs::callbacks::{ChannelCallback, DefaultConnectionCallback};
 use amqprs::channel::{
@@ -16,12 +15,13 @@ use amqprs::connection::{Connection, OpenConnectionArguments};
 use amqprs::{Ack, BasicProperties, Cancel, CloseChannel, FieldTable, FieldValue, Nack, Return};
 use async_trait::async_trait;
 use duress_history::{Op, Value};
-use smol_str::format_smolstr;
 use tokio::sync::mpsc;
 
-use super::redis;
-use super::sessions::{Refused, Session};
-use super::written::{filled, understood};
+use super::call::Call;
+use super::failure::Failure;
+use super::net::Endpoint;
+use super::sessions::Session;
+use super::template::{render, render_words, verbatim};
 
 /// A connection with one channel.
 pub(crate) struct Amqp {
@@ -30,8 +30,7 @@ pub(crate) struct Amqp {
     confirmed: mpsc::UnboundedReceiver<Confirmed>,
     /// The queues that are known to be there.
     declared: BTreeSet<String>,
-    /// Ends when nobody holds it.
-    _connection: Connection,
+    connection: Connection,
 }
 
 impl std::fmt::Debug for Amqp {
@@ -41,13 +40,15 @@ impl std::fmt::Debug for Amqp {
 }
 
 /// What a server says of a message.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Debug)]
 enum Confirmed {
     Yes,
     /// It could not take care of it; whether a part of the servers has it is open.
     No,
     /// There was no queue to put it into.
     Returned,
+    /// The server closed the channel, with this code and text.
+    Closed(String),
 }
 
 /// Passes on what the server says.
@@ -55,7 +56,8 @@ struct Listener(mpsc::UnboundedSender<Confirmed>);
 
 #[async_trait]
 impl ChannelCallback for Listener {
-    async fn close(&mut self, _: &Channel, _: CloseChannel) -> Result<(), amqprs::error::Error> {
+    async fn close(&mut self, _: &Channel, close: CloseChannel) -> Result<(), amqprs::error::Error> {
+        let _ = self.0.send(Confirmed::Closed(format!("{}: {}", close.reply_code(), close.reply_text())));
         Ok(())
     }
 
@@ -89,17 +91,12 @@ pub(crate) fn account(login: &str) -> Result<(&str, &str), String> {
     }
 }
 
-fn broken(error: impl std::fmt::Display) -> Refused {
-    Refused::broken(format_smolstr!("connection: {error}"))
-}
-
 impl Session for Amqp {
-    const AROUND: [&'static str; 3] = ["", "", ""];
-    /// Anything that needs no queue, which may be lost.
-    const PING: &'static str = "flow";
+    type Template = String;
 
-    async fn open(server: SocketAddr, login: &str) -> io::Result<Amqp> {
-        let (user, password) = account(login).map_err(io::Error::other)?;
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Amqp> {
+        let (user, password) = account(endpoint.login).map_err(io::Error::other)?;
+        let server = endpoint.address;
         let wanted = OpenConnectionArguments::new(&server.ip().to_string(), server.port(), user, password);
         let connection = Connection::open(&wanted).await.map_err(io::Error::other)?;
         connection.register_callback(DefaultConnectionCallback).await.map_err(io::Error::other)?;
@@ -107,78 +104,104 @@ impl Session for Amqp {
         let (tell, confirmed) = mpsc::unbounded_channel();
         channel.register_callback(Listener(tell)).await.map_err(io::Error::other)?;
         channel.confirm_select(ConfirmSelectArguments::new(false)).await.map_err(io::Error::other)?;
-        Ok(Amqp { channel, confirmed, declared: BTreeSet::new(), _connection: connection })
+        Ok(Amqp { channel, confirmed, declared: BTreeSet::new(), connection })
     }
 
-    async fn say(&mut self, statement: &str, op: &Op) -> Result<Value, Refused> {
-        if statement == Self::PING {
-            return self.channel.flow(true).await.map(|_| Value::Nil).map_err(broken);
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        if call.is_ping() {
+            // A probe must not depend on a queue, which may have been lost.
+            return self.channel.flow(true).await.map(|_| Value::Nil).map_err(|e| self.lost(e));
         }
-        let words = command(statement, op).map_err(|what| Refused::said(true, what))?;
+        let words = command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?;
+        let body = render("{value}", call.op, &verbatim).map_err(Failure::unsendable)?;
         let (verb, queue) = (words[0].as_str(), words[1].as_str());
-        if !self.declared.contains(queue) {
-            let mut table = FieldTable::new();
-            if let Some(kind) = words.get(2) {
-                let odd = |e: std::num::TryFromIntError| Refused::said(true, format_smolstr!("{e}"));
-                let kind = FieldValue::S(kind.as_str().try_into().map_err(odd)?);
-                table.insert("x-queue-type".try_into().map_err(odd)?, kind);
-            }
-            let declare = QueueDeclareArguments::durable_client_named(queue).arguments(table).finish();
-            // Until there is a queue nothing can have happened to it.
-            let declared = self.channel.queue_declare(declare).await;
-            declared.map_err(|e| Refused { certain: true, ..broken(e) })?;
-            self.declared.insert(queue.to_owned());
-        }
-        if verb == "publish" {
-            let message = BasicProperties::default().with_persistence(true).finish();
-            let to = BasicPublishArguments::new("", queue).mandatory(true).finish();
-            let text = filled("{value}", op, &|text| text.to_owned()).map_err(|what| Refused::said(true, what))?;
-            self.channel.basic_publish(message, text.into_bytes(), to).await.map_err(broken)?;
-            let mut returned = false;
-            loop {
-                match self.confirmed.recv().await {
-                    // What is returned is confirmed, too: that it was returned.
-                    Some(Confirmed::Returned) => returned = true,
-                    Some(Confirmed::Yes) if returned => return Err(Refused::said(true, "no-queue")),
-                    Some(Confirmed::Yes) => return Ok(Value::Nil),
-                    Some(Confirmed::No) => return Err(Refused::said(false, "refused")),
-                    None => return Err(broken("closed")),
-                }
-            }
-        }
-        let get = BasicGetArguments::new(queue).no_ack(verb == "take").finish();
-        let Some((got, _, text)) = self.channel.basic_get(get).await.map_err(broken)? else { return Ok(Value::Nil) };
-        if verb == "get" {
-            self.channel.basic_ack(BasicAckArguments::new(got.delivery_tag(), false)).await.map_err(broken)?;
-        }
-        Ok(understood(&String::from_utf8_lossy(&text)))
+        call.log_request(words.join(" "));
+        self.declare(queue, words.get(2)).await?;
+        call.may_take_effect = true;
+        let reply =
+            if verb == "publish" { self.publish(queue, body).await } else { self.get(queue, verb == "get").await };
+        call.log_result(&reply);
+        call.decode(&reply?)
     }
 
-    fn written(statement: &str, op: &Op) -> Result<(), String> {
-        command(statement, op).map(|_| ())
+    fn is_closed(&mut self) -> bool {
+        !self.connection.is_open() || !self.channel.is_open()
     }
 }
 
-fn command(statement: &str, op: &Op) -> Result<Vec<String>, String> {
-    let words = redis::command(statement, op)?;
-    let fits = (2..=3).contains(&words.len()) && ["publish", "get", "take"].contains(&words[0].as_str());
-    // The protocol has no room for longer names.
-    let fits = fits && words[1].len() <= 255;
-    if fits { Ok(words) } else { Err("it is none of `publish {key}`, `get {key}` and `take {key}`".into()) }
+impl Amqp {
+    /// The failure for an error of the library, with the server's reason if it closed the channel.
+    fn lost(&mut self, error: amqprs::error::Error) -> Failure {
+        match self.confirmed.try_recv() {
+            Ok(Confirmed::Closed(reason)) => Failure::indeterminate(reason).closing(),
+            _ => Failure::connection(error),
+        }
+    }
+
+    async fn declare(&mut self, queue: &str, kind: Option<&String>) -> Result<(), Failure> {
+        if self.declared.contains(queue) {
+            return Ok(());
+        }
+        let mut table = FieldTable::new();
+        if let Some(kind) = kind {
+            let kind = FieldValue::S(kind.as_str().try_into().map_err(Failure::unsendable)?);
+            table.insert("x-queue-type".try_into().map_err(Failure::unsendable)?, kind);
+        }
+        let declare = QueueDeclareArguments::durable_client_named(queue).arguments(table).finish();
+        self.channel.queue_declare(declare).await.map_err(|e| self.lost(e))?;
+        self.declared.insert(queue.to_owned());
+        Ok(())
+    }
+
+    async fn publish(&mut self, queue: &str, body: String) -> Result<Value, Failure> {
+        let properties = BasicProperties::default().with_persistence(true).finish();
+        let destination = BasicPublishArguments::new("", queue).mandatory(true).finish();
+        self.channel.basic_publish(properties, body.into_bytes(), destination).await.map_err(|e| self.lost(e))?;
+        let mut returned = false;
+        loop {
+            match self.confirmed.recv().await {
+                // The server confirms a message after it has returned it.
+                Some(Confirmed::Returned) => returned = true,
+                Some(Confirmed::Yes) if returned => return Err(Failure::definite("no-queue")),
+                Some(Confirmed::Yes) => return Ok(Value::Nil),
+                Some(Confirmed::No) => return Err(Failure::indeterminate("refused")),
+                Some(Confirmed::Closed(reason)) => return Err(Failure::indeterminate(reason).closing()),
+                None => return Err(Failure::connection("closed")),
+            }
+        }
+    }
+
+    async fn get(&mut self, queue: &str, acknowledge: bool) -> Result<Value, Failure> {
+        let get = BasicGetArguments::new(queue).no_ack(!acknowledge).finish();
+        let Some((delivery, _, body)) = self.channel.basic_get(get).await.map_err(|e| self.lost(e))? else {
+            return Ok(Value::Nil);
+        };
+        if acknowledge {
+            let ack = BasicAckArguments::new(delivery.delivery_tag(), false);
+            self.channel.basic_ack(ack).await.map_err(|e| self.lost(e))?;
+        }
+        Ok(String::from_utf8_lossy(&body).as_ref().into())
+    }
+}
+
+/// The words of a command for `op`.
+pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
+    let words = render_words(template, op, &verbatim)?;
+    if !(2..=3).contains(&words.len()) || !["publish", "get", "take"].contains(&words[0].as_str()) {
+        return Err("it is none of `publish {key}`, `get {key}` and `take {key}`".into());
+    }
+    // For an empty name, the server would generate one.
+    if (1..=255).contains(&words[1].len()) { Ok(words) } else { Err("a queue's name has 1 to 255 bytes".into()) }
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
     use std::process::Command;
-    use std::time::Duration;
 
     use amqprs::channel::QueueDeleteArguments;
-    use duress_history::Function;
 
-    use super::super::Answer;
-    use super::super::servers::{Server, block_on, free_address, needs};
-    use super::super::sessions::{Language, Sessions};
+    use super::super::servers::{Client, Server, TEXTS, block_on, free_address, needs};
     use super::*;
 
     const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
@@ -195,6 +218,8 @@ mod tests {
             std::fs::write(&config, format!("listeners.tcp.default = 127.0.0.1:{port}\n")).unwrap();
             let mut command = Command::new(PROGRAM);
             command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-setcookie me").env("RABBITMQ_LOGS", "-");
+            // Erlang's schedulers spin while they wait, which takes minutes on a loaded machine.
+            command.env("ERL_FLAGS", "+S 1:1 +SDcpu 1:1 +SDio 1 +sbwt none +sbwtdcpu none +sbwtdio none");
             command.env("ERL_EPMD_PORT", names.address.port().to_string());
             // Or it takes 25672, as any other on this machine does.
             command.env("RABBITMQ_DIST_PORT", free_address().port().to_string());
@@ -216,31 +241,27 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (server, _names) = server(folder.path());
         let statements = [("enqueue", "publish {key}"), ("dequeue", "get {key}"), ("poll", "take {key}")];
-        let statements = statements.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
-        let language = |login: &str| {
-            let language = Language { logins: vec![login.into()], port: 0, statements: statements.clone() };
-            language.check::<Amqp>("client.amqp").unwrap();
-            Sessions::<Amqp>::new(vec![server.address], language, Duration::from_secs(5))
-        };
-        let (enqueue, dequeue) = (Op::on(Function::Enqueue, "q", 7), Op::on(Function::Dequeue, "q", Value::Nil));
         block_on(async {
-            let sessions = language("");
-            for (op, wanted) in [
-                (&dequeue, Answer::ok(Value::Nil)),
-                (&enqueue, Answer::ok(Value::Nil)),
-                (&dequeue, Answer::ok(Value::Int(7))),
-                (&enqueue, Answer::ok(Value::Nil)),
-                (&Op::on(Function::named("poll"), "q", Value::Nil), Answer::ok(Value::Int(7))),
-                (&dequeue, Answer::ok(Value::Nil)),
-            ] {
-                assert_eq!(sessions.ask(op, 0).await, wanted, "{op}");
+            let client = Client::<Amqp>::new(&server, "", "queue", &statements);
+            client.check("dequeue q", "ok").await;
+            for take in ["dequeue q", "poll q"] {
+                client.check("enqueue q 7", "ok").await;
+                client.check(take, "ok 7").await;
             }
-            // Somebody deletes the queue, and the message comes back.
-            let other = Amqp::open(server.address, "").await.unwrap();
+            for text in &TEXTS[..5] {
+                let text = serde_json::json!(text);
+                client.check(&format!("enqueue q {text}"), "ok").await;
+                client.check("dequeue q", &format!("ok {text}")).await;
+            }
+            client.check("dequeue q", "ok").await;
+            client.check("enqueue amq.reserved 7", "fail 403: ACCESS_REFUSED").await;
+            // The server returns a message for a queue that was deleted.
+            client.check("dequeue q", "ok").await;
+            let other = server.open::<Amqp>("").await.unwrap();
             other.channel.queue_delete(QueueDeleteArguments::new("q")).await.unwrap();
-            assert_eq!(sessions.ask(&enqueue, 0).await, Answer::failed("no-queue"));
-            let stranger = language("nobody nothing").ask(&enqueue, 0).await;
-            assert!(format!("{stranger:?}").contains("unreachable"), "{stranger:?}");
+            client.check("enqueue q 7", "fail no-queue").await;
+            let stranger = Client::<Amqp>::new(&server, "nobody nothing", "queue", &statements);
+            stranger.check("enqueue q 7", "fail unreachable").await;
         });
     }
 }

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use duress_history::{Host, Op, Outcome, Value};
+use duress_history::{Function, Host, Op, Outcome, Value};
 use duress_machine::{Asker, NodeId};
 use serde::{Deserialize, Deserializer, Serialize};
 use smol_str::{SmolStr, format_smolstr};
@@ -17,6 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::values::boolean;
 use super::{Answer, plan};
 
 /// What a program's first answer may take in addition: it has to start.
@@ -150,14 +151,30 @@ impl Programs {
         };
         let answer = match (outcome, value) {
             // A value that was forgotten must not be taken for none.
-            (Outcome::Ok, None) if !op.only_changes() => {
+            (Outcome::Ok, None) if !op.only_changes() && op.name() != "remove" => {
                 return Err(format!("`value` is missing: what did {op} return?"));
             }
-            (Outcome::Ok, value) => Answer::ok(value.unwrap_or_default()),
+            (Outcome::Ok, value) => Answer::ok(result(op, value.unwrap_or_default())),
             (Outcome::Fail, _) => Answer::failed(error.unwrap_or("refused".into())),
             (Outcome::Info, _) => Answer::unknown(error.unwrap_or("unknown".into())),
         };
         Ok(answer.by(by, term))
+    }
+}
+
+/// The part of a reply's `value` that is the operation's result.
+///
+/// Programs often pass on what the server replied to a change, such as `OK` or a version. Checkers would take that for
+/// the value that was written.
+fn result(op: &Op, value: Value) -> Value {
+    match (&op.f, value) {
+        (Function::Write | Function::Put, _) => Value::Nil,
+        (Function::Txn, steps @ Value::Vector(_)) => steps,
+        // Whether a set or a conditional change was changed.
+        (_, changed @ Value::Bool(_)) if op.f != Function::Txn => changed,
+        _ if op.only_changes() || op.name() == "remove" => Value::Nil,
+        (_, value) if op.name() == "contains" => boolean(&value).map_or(value, Value::Bool),
+        (_, value) => value,
     }
 }
 
@@ -200,7 +217,6 @@ impl Talk {
 
 #[cfg(test)]
 mod tests {
-    use duress_history::Function;
     use duress_machine::client::Disposition;
 
     use super::*;
@@ -214,7 +230,7 @@ mod tests {
             let mut answers = Vec::new();
             for _ in 0..times {
                 let op = Op::on(Function::Read, "x", Value::Nil);
-                let Answer(reply) = programs.ask(Asker { client: 7, sequence: 1 }, &op, 0).await;
+                let Answer { reply, .. } = programs.ask(Asker { client: 7, sequence: 1 }, &op, 0).await;
                 answers.push((reply.disposition, reply.error, reply.result));
             }
             answers
@@ -244,12 +260,30 @@ mod tests {
             }
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let Answer(reply) = runtime.block_on(async {
+        let Answer { reply, .. } = runtime.block_on(async {
             let programs =
                 Programs::new(vec![(vec!["/no/such/program".into()], Vec::new())], vec!["n1".into()], Duration::MAX);
             programs.ask(Asker { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
         });
         assert_eq!(reply.disposition, Disposition::Fail, "what was never sent did not happen");
+    }
+
+    #[test]
+    fn the_value_in_the_reply_to_a_change_is_not_its_result() {
+        let programs = Programs::new(Vec::new(), Vec::new(), Duration::MAX);
+        for (name, line, expected) in [
+            ("write", r#"{"type": "ok", "value": "OK"}"#, Value::Nil),
+            ("write", r#"{"type": "ok", "value": true}"#, Value::Nil),
+            ("cas", r#"{"type": "ok", "value": [7, 8]}"#, Value::Nil),
+            ("append", r#"{"type": "ok", "value": 4}"#, Value::Nil),
+            ("add", r#"{"type": "ok", "value": false}"#, false.into()),
+            ("remove", r#"{"type": "ok"}"#, Value::Nil),
+            ("contains", r#"{"type": "ok", "value": 1}"#, true.into()),
+            ("read", r#"{"type": "ok", "value": "OK"}"#, "OK".into()),
+        ] {
+            let op = Op::on(Function::named(name), "k", 1);
+            assert_eq!(programs.read(&op, line.as_bytes()), Ok(Answer::ok(expected)), "{name} {line}");
+        }
     }
 
     #[test]

@@ -1,23 +1,33 @@
-//! Who asks the nodes: a program of the user's, or requests that the scenario declares: by HTTP, or in the
-//! language of a server that many speak.
+//! The clients of an exec target: a user's program, or a built-in client for a common protocol.
 //!
-//! Whatever goes wrong with a client is no fault of the harness: the operation ends as unknown, with the
-//! reason, unless it is certain that it was never sent.
+//! A failure of a client is never a failure of the harness. The operation is recorded as indeterminate, with the
+//! reason, unless it is proven to have had no effect.
+//!
+//! - [`options`] and [`plan`] declare and validate `target.client`.
+//! - [`lines`] runs a user's program.
+//! - [`sessions`] pools the connections of the built-in clients, and [`call`] is one operation on a connection.
+//! - [`template`] builds requests, and [`values`] decodes results.
 
-pub(crate) mod amqp;
+mod amqp;
+mod call;
+mod failure;
+mod http;
 mod lines;
-pub(crate) mod mysql;
-pub(crate) mod nats;
+mod mysql;
+mod nats;
+mod net;
 pub(crate) mod options;
 pub(crate) mod plan;
-pub(crate) mod postgres;
-pub(crate) mod redis;
-pub(crate) mod requests;
+mod postgres;
+mod redis;
 #[cfg(test)]
 mod servers;
-pub(crate) mod sessions;
-mod written;
-pub(crate) mod zookeeper;
+mod sessions;
+mod sql;
+mod template;
+mod tls;
+mod values;
+mod zookeeper;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixStream;
@@ -30,7 +40,9 @@ use duress_machine::{Asker, NodeId, Reply};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use self::net::Nodes;
 use self::plan::{Asking, Clients};
+use self::sessions::Sessions;
 
 /// An operation that doesn't succeed takes at least this long: a client that is refused at once would ask
 /// thousands of times a second.
@@ -53,35 +65,31 @@ struct Askers {
 #[derive(Debug)]
 enum How {
     Programs(lines::Programs),
-    Http(requests::Http),
-    Redis(sessions::Sessions<redis::Redis>),
-    Postgres(sessions::Sessions<postgres::Postgres>),
-    Mysql(sessions::Sessions<mysql::Mysql>),
-    Zookeeper(sessions::Sessions<zookeeper::Zookeeper>),
-    Amqp(sessions::Sessions<amqp::Amqp>),
-    Nats(sessions::Sessions<nats::Nats>),
+    Http(Sessions<http::Http>),
+    Redis(Sessions<redis::Redis>),
+    Postgres(Sessions<postgres::Postgres>),
+    Mysql(Sessions<mysql::Mysql>),
+    Zookeeper(Sessions<zookeeper::Zookeeper>),
+    Amqp(Sessions<amqp::Amqp>),
+    Nats(Sessions<nats::Nats>),
 }
 
 impl Askers {
     fn new(clients: Clients) -> Askers {
-        let Clients { nodes, asking, timeout, connect, .. } = clients;
-        let servers = |port| nodes.iter().map(|(_, address)| (*address, port).into()).collect();
+        let Clients { nodes, asking, timeout, connect, workload } = clients;
+        let all = Nodes(nodes.clone());
         let how = match asking {
             Asking::Programs(commands) => {
                 let names = nodes.iter().map(|(name, _)| name.clone()).collect();
                 How::Programs(lines::Programs::new(commands, names, timeout))
             }
-            Asking::Http { port, requests } => How::Http(requests::Http::new(servers(port), requests, timeout)),
-            Asking::Redis(language) => How::Redis(sessions::Sessions::new(servers(language.port), language, timeout)),
-            Asking::Amqp(language) => How::Amqp(sessions::Sessions::new(servers(language.port), language, timeout)),
-            Asking::Nats(language) => How::Nats(sessions::Sessions::new(servers(language.port), language, timeout)),
-            Asking::Zookeeper(language) => {
-                How::Zookeeper(sessions::Sessions::new(servers(language.port), language, timeout))
-            }
-            Asking::Mysql(language) => How::Mysql(sessions::Sessions::new(servers(language.port), language, timeout)),
-            Asking::Postgres(language) => {
-                How::Postgres(sessions::Sessions::new(servers(language.port), language, timeout))
-            }
+            Asking::Http(config) => How::Http(Sessions::new(config, all, &workload, timeout)),
+            Asking::Redis(config) => How::Redis(Sessions::new(config, all, &workload, timeout)),
+            Asking::Postgres(config) => How::Postgres(Sessions::new(config, all, &workload, timeout)),
+            Asking::Mysql(config) => How::Mysql(Sessions::new(config, all, &workload, timeout)),
+            Asking::Zookeeper(config) => How::Zookeeper(Sessions::new(config, all, &workload, timeout)),
+            Asking::Amqp(config) => How::Amqp(Sessions::new(config, all, &workload, timeout)),
+            Asking::Nats(config) => How::Nats(Sessions::new(config, all, &workload, timeout)),
         };
         Askers { nodes, how, timeout, connect }
     }
@@ -122,40 +130,53 @@ impl Asks for Askers {
 pub(crate) async fn unhurried(answer: impl Future<Output = Answer>, asked: NodeId) -> Outcome<Reply> {
     let began = Instant::now();
     let answer = answer.await;
-    if answer.0.disposition != Disposition::Ok {
+    if answer.reply.disposition != Disposition::Ok {
         sleep_until(began + BREATH).await;
     }
     answer.outcome(asked)
 }
 
-/// How an operation ended, and who answered if that is not the node that was asked.
+/// How an operation ended, and which node answered.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Answer(Reply);
+pub(crate) struct Answer {
+    reply: Reply,
+    /// Whether a reply that names no node came from the node to which the operation was assigned.
+    from_assigned_node: bool,
+}
 
 impl Answer {
+    fn of(reply: Reply) -> Answer {
+        Answer { reply, from_assigned_node: true }
+    }
+
     pub(crate) fn ok(value: duress_history::Value) -> Answer {
-        Answer(Reply::ok(value))
+        Answer::of(Reply::ok(value))
     }
 
     /// It certainly did not happen, for this reason.
     pub(crate) fn failed(why: impl Into<smol_str::SmolStr>) -> Answer {
-        Answer(Reply::refused(Disposition::Fail, why))
+        Answer::of(Reply::refused(Disposition::Fail, why))
     }
 
     /// Nobody knows whether it happened, for this reason.
     pub(crate) fn unknown(why: impl Into<smol_str::SmolStr>) -> Answer {
-        Answer(Reply::refused(Disposition::Unknown, why))
+        Answer::of(Reply::refused(Disposition::Unknown, why))
     }
 
     /// Said by another node, or in a term.
     pub(crate) fn by(mut self, node: Option<NodeId>, term: Option<u64>) -> Answer {
-        (self.0.node, self.0.term) = (node, term);
+        (self.reply.node, self.reply.term) = (node, term);
         self
     }
 
+    /// Names the node that answered. `None` is a server that is not known to be a node.
+    fn answered_by(self, node: Option<usize>) -> Answer {
+        Answer { from_assigned_node: false, ..self.by(node.map(|node| NodeId(node as u16)), None) }
+    }
+
     fn outcome(self, asked: NodeId) -> Outcome<Reply> {
-        let node = self.0.node.unwrap_or(asked);
-        let answer = Reply { node: Some(node), ..self.0 };
+        let answer = Reply { node: self.reply.node.or(self.from_assigned_node.then_some(asked)), ..self.reply };
+        let node = answer.node.unwrap_or(asked);
         match answer.disposition {
             Disposition::Ok => Outcome::Ok { answer, node },
             Disposition::Fail => Outcome::Failed { answer: Some(answer) },

@@ -6,19 +6,20 @@
 
 use std::hash::{BuildHasher, Hasher};
 use std::io;
-use std::net::SocketAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use duress_history::{Op, Value};
 use serde_json::{Value as Json, json};
-use smol_str::format_smolstr;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt};
 
-use super::redis;
-use super::sessions::{Refused, Session};
-use super::written::understood;
+use super::call::Call;
+use super::failure::Failure;
+use super::net::{self, Endpoint, MAX_REPLY, Stream};
+use super::sessions::Session;
+use super::template::{Argument, render, verbatim};
+use super::values::decode;
+use crate::fill::{Context, words};
 
 /// The errors by which JetStream says that it did nothing. Any other leaves that open.
 const NO_MESSAGE: u64 = 10_037;
@@ -30,15 +31,12 @@ const ALONE: u64 = 10_074;
 const NOTHING: u64 = 404;
 const NOBODY: u64 = 503;
 
-/// No message may be longer, in bytes.
-const LONGEST: usize = 64 << 20;
 /// The stream of the bucket of all keys.
 const BUCKET: &str = "KV_keys";
 
 /// A connection.
-#[derive(Debug)]
 pub(crate) struct Nats {
-    stream: BufReader<TcpStream>,
+    stream: Stream,
     /// What answers to this connection begin with.
     inbox: String,
     asked: u64,
@@ -51,8 +49,27 @@ struct Message {
     content: Vec<u8>,
 }
 
-/// What JetStream answered, or the number of its error.
-type Said<T> = Result<T, u64>;
+/// A reply, or the reason why there is none.
+type Said<T> = Result<T, Error>;
+
+#[derive(Debug, PartialEq)]
+enum Error {
+    /// The status of a message without content.
+    Status(u64),
+    /// An error of the JetStream API, with its description. The number is 0 if the server gave none.
+    Api(u64, String),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Api(OTHER_SEQUENCE, _) => Failure::not_done(),
+            Error::Status(NOBODY) => Failure::definite("no-responders"),
+            Error::Status(status) => Failure::indeterminate(format_args!("error{status}")),
+            Error::Api(number, description) => Failure::indeterminate(format_args!("error{number}: {description}")),
+        }
+    }
+}
 
 /// Who logs in, as `login` says; nobody unless it says anything.
 pub(crate) fn account(login: &str) -> Result<Json, String> {
@@ -74,6 +91,10 @@ fn odd() -> io::Error {
     io::Error::other("this is not NATS")
 }
 
+fn text_value(bytes: &[u8]) -> Value {
+    String::from_utf8_lossy(bytes).as_ref().into()
+}
+
 impl Nats {
     /// Asks something; the answer is the next message.
     async fn send(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<()> {
@@ -86,19 +107,27 @@ impl Nats {
         .into_bytes();
         text.extend_from_slice(content);
         text.extend_from_slice(b"\r\n");
-        self.stream.write_all(&text).await
+        net::send(&mut self.stream, &text).await
+    }
+
+    /// The next line of the protocol. After `-ERR` the server closes the connection.
+    async fn line(&mut self) -> io::Result<String> {
+        let mut line = String::new();
+        (&mut self.stream).take(MAX_REPLY as u64).read_line(&mut line).await?;
+        match line.ends_with('\n') {
+            true if line.starts_with("-ERR") => Err(io::Error::other(line.trim().to_owned())),
+            true => Ok(line),
+            false => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
     }
 
     /// The next message for the last question, or on `subject`.
     async fn hear(&mut self, subject: &str) -> io::Result<Message> {
         let mine = format!("{}.{}", self.inbox, self.asked);
         loop {
-            let mut line = String::new();
-            if self.stream.read_line(&mut line).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+            let line = self.line().await?;
             let words: Vec<&str> = line.split_whitespace().collect();
-            let number = |word: Option<&&str>| word.and_then(|word| word.parse().ok()).filter(|n| *n <= LONGEST);
+            let number = |word: Option<&&str>| word.and_then(|word| word.parse().ok()).filter(|n| *n <= MAX_REPLY);
             match words[..] {
                 ["MSG" | "HMSG", to, ..] => {
                     let length = number(words.last()).ok_or_else(odd)?;
@@ -119,8 +148,7 @@ impl Nats {
                     let status = head.lines().next().and_then(|first| first.split(' ').nth(1)?.parse().ok());
                     return Ok(Message { status: status.unwrap_or(0), content: content_of });
                 }
-                ["PING"] => self.stream.write_all(b"PONG\r\n").await?,
-                ["-ERR", ..] => return Err(io::Error::other(line.trim().to_owned())),
+                ["PING"] => net::send(&mut self.stream, b"PONG\r\n").await?,
                 _ => {}
             }
         }
@@ -131,11 +159,14 @@ impl Nats {
         self.send(subject, headers, content).await?;
         let Message { status, content } = self.hear("").await?;
         if status > 0 {
-            return Ok(Err(status));
+            return Ok(Err(Error::Status(status)));
         }
         let answer: Json = serde_json::from_slice(&content).map_err(|_| odd())?;
-        match answer.pointer("/error/err_code").or(answer.pointer("/error/code")) {
-            Some(error) => Ok(Err(error.as_u64().unwrap_or(0))),
+        match answer.get("error") {
+            Some(error) => {
+                let description = error["description"].as_str().unwrap_or_default();
+                Ok(Err(Error::Api(error["err_code"].as_u64().unwrap_or(0), description.into())))
+            }
             None => Ok(Ok(answer)),
         }
     }
@@ -154,7 +185,7 @@ impl Nats {
             config["max_msgs_per_subject"] = json!(1);
         }
         let made = self.api(&format!("STREAM.CREATE.{stream}"), &config).await?;
-        if made.as_ref().err() != Some(&ALONE) {
+        if !matches!(made, Err(Error::Api(ALONE, _))) {
             return Ok(made);
         }
         config["num_replicas"] = json!(1);
@@ -164,12 +195,12 @@ impl Nats {
     /// Stores a message. Where nobody listens there may be no stream yet.
     async fn store(&mut self, stream: &str, subject: &str, headers: &str, content: &str) -> io::Result<Said<Json>> {
         let stored = self.ask(subject, headers, content.as_bytes()).await?;
-        if stored.as_ref().err() != Some(&NOBODY) {
+        if stored != Err(Error::Status(NOBODY)) {
             return Ok(stored);
         }
         match self.make(stream).await? {
-            // It took no harm yet.
-            Err(_) => Ok(Err(NOBODY)),
+            // The message has not been stored.
+            Err(_) => Ok(stored),
             Ok(_) => self.ask(subject, headers, content.as_bytes()).await,
         }
     }
@@ -182,9 +213,9 @@ impl Nats {
                 let text = |path: &str| found.pointer(path).and_then(Json::as_str).unwrap_or_default();
                 let value = STANDARD.decode(text("/message/data")).map_err(|_| odd())?;
                 let number = found.pointer("/message/seq").and_then(Json::as_u64).ok_or_else(odd)?;
-                Ok((understood(&String::from_utf8_lossy(&value)), number))
+                Ok((text_value(&value), number))
             }
-            Err(NO_MESSAGE | NO_STREAM) => Ok((Value::Nil, 0)),
+            Err(Error::Api(NO_MESSAGE | NO_STREAM, _)) => Ok((Value::Nil, 0)),
             Err(error) => Err(error),
         })
     }
@@ -193,7 +224,7 @@ impl Nats {
     async fn messages(&mut self, stream: &str) -> io::Result<Said<Value>> {
         let config = json!({"stream_name": stream, "config": {"ack_policy": "none", "deliver_policy": "all"}});
         let consumer = match self.api(&format!("CONSUMER.CREATE.{stream}"), &config).await? {
-            Err(NO_STREAM) => return Ok(Ok(Value::Vector(Vec::new()))),
+            Err(Error::Api(NO_STREAM, _)) => return Ok(Ok(Value::Vector(Vec::new()))),
             Err(error) => return Ok(Err(error)),
             Ok(consumer) => consumer,
         };
@@ -207,9 +238,9 @@ impl Nats {
         while (all.len() as u64) < count {
             let message = self.hear(stream).await?;
             if message.status > 0 {
-                return Ok(Err(message.status));
+                return Ok(Err(Error::Status(message.status)));
             }
-            all.push(understood(&String::from_utf8_lossy(&message.content)));
+            all.push(text_value(&message.content));
         }
         Ok(Ok(Value::Vector(all)))
     }
@@ -223,17 +254,17 @@ impl Nats {
                 self.send(&format!("$JS.API.DIRECT.GET.{BUCKET}"), "", last.as_bytes()).await?;
                 match self.hear("").await? {
                     Message { status: NOTHING, .. } => Ok(Value::Nil),
-                    Message { status: 0, content } => Ok(understood(&String::from_utf8_lossy(&content))),
-                    Message { status, .. } => Err(status),
+                    Message { status: 0, content } => Ok(text_value(&content)),
+                    Message { status, .. } => Err(Error::Status(status)),
                 }
             }
             ["put", key, value] => self.store(BUCKET, &format!("$KV.keys.{key}"), "", value).await?.map(|_| Value::Nil),
             ["cas", key, from, to] => match self.get(key).await? {
-                Ok((value, last)) if last > 0 && value == understood(from) => {
+                Ok((Value::Text(stored), last)) if decode(&stored) == decode(from) => {
                     let only = format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {last}\r\n\r\n");
                     self.store(BUCKET, &format!("$KV.keys.{key}"), &only, to).await?.map(|_| Value::Nil)
                 }
-                Ok(_) => Err(OTHER_SEQUENCE),
+                Ok(_) => Err(Error::Api(OTHER_SEQUENCE, String::new())),
                 Err(error) => Err(error),
             },
             ["publish", stream, value] => self.store(stream, stream, "", value).await?.map(|_| Value::Nil),
@@ -246,41 +277,46 @@ impl Nats {
 }
 
 impl Session for Nats {
-    const AROUND: [&'static str; 3] = ["", "", ""];
-    const PING: &'static str = "streams";
+    type Template = String;
 
-    async fn open(server: SocketAddr, login: &str) -> io::Result<Nats> {
-        let hello = account(login).map_err(io::Error::other)?;
-        let stream = TcpStream::connect(server).await?;
-        stream.set_nodelay(true)?;
-        // Nobody else's, and none of an earlier connection.
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Nats> {
+        let hello = account(endpoint.login).map_err(io::Error::other)?;
+        // The inbox must differ from that of every other connection, past or present.
         let unique = std::hash::RandomState::new().build_hasher().finish();
-        let mut client = Nats { stream: BufReader::new(stream), inbox: format!("_INBOX.{unique:x}"), asked: 0 };
-        let hello = format!("CONNECT {hello}\r\nSUB {}.* 1\r\n", client.inbox);
-        client.stream.write_all(hello.as_bytes()).await?;
+        let mut client = Nats { stream: endpoint.connect().await?, inbox: format!("_INBOX.{unique:x}"), asked: 0 };
+        let hello = format!("CONNECT {hello}\r\nSUB {}.* 1\r\nPING\r\n", client.inbox);
+        net::send(&mut client.stream, hello.as_bytes()).await?;
+        // The reply to PING shows that the login was accepted.
+        while !client.line().await?.starts_with("PONG") {}
         Ok(client)
     }
 
-    async fn say(&mut self, statement: &str, op: &Op) -> Result<Value, Refused> {
-        let statement = match statement {
-            Self::PING => vec![Self::PING.to_owned()],
-            _ => command(statement, op).map_err(|what| Refused::said(true, what))?,
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let words = match call.is_ping() {
+            true => vec!["streams".to_owned()],
+            false => command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?,
         };
-        match self.carry_out(&statement).await? {
-            Err(OTHER_SEQUENCE) => Err(Refused::said(true, "not-done")),
-            Err(NOBODY) => Err(Refused::said(true, "no-responders")),
-            Err(error) => Err(Refused::said(false, format_smolstr!("error{error}"))),
-            Ok(value) => Ok(value),
-        }
-    }
-
-    fn written(statement: &str, op: &Op) -> Result<(), String> {
-        command(statement, op).map(|_| ())
+        call.log_request(words.join(" "));
+        call.may_take_effect = true;
+        let reply = self.carry_out(&words).await?.map_err(Failure::from);
+        call.log_result(&reply);
+        call.decode(&reply?)
     }
 }
 
-fn command(statement: &str, op: &Op) -> Result<Vec<String>, String> {
-    let words = redis::command(statement, op)?;
+/// Keeps an argument within one token of a subject. Other bytes become `=XX`, which the keys of a bucket may contain.
+fn subject_token(argument: &Argument, _: Context<'_>) -> Result<String, String> {
+    let escaped = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("={byte:02X}"),
+    };
+    Ok(argument.text.bytes().map(escaped).collect())
+}
+
+/// The words of a command for `op`.
+pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
+    let word = |(index, word): (usize, &String)| render(word, op, if index == 1 { &subject_token } else { &verbatim });
+    let words: Vec<String> = words(template)?.iter().enumerate().map(word).collect::<Result<_, _>>()?;
     let verbs: Vec<&str> = words.iter().map(String::as_str).collect();
     let name = |name: &str| !name.is_empty() && !name.contains([' ', '*', '>', '.', '\r', '\n', '\t']);
     match verbs[..] {
@@ -299,9 +335,7 @@ mod tests {
 
     use duress_history::Function;
 
-    use super::super::Answer;
-    use super::super::servers::{Server, block_on, has};
-    use super::super::sessions::{Language, Sessions};
+    use super::super::servers::{Client, Server, block_on, has};
     use super::*;
 
     #[test]
@@ -323,39 +357,30 @@ mod tests {
             ("add", "publish all {value}"),
             ("poll", "messages all"),
         ];
-        let statements = statements.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
-        let language = Language { logins: vec![String::new()], port: 0, statements };
-        language.check::<Nats>("client.nats").unwrap();
-        let pair = |from: i64, to: i64| vec![Value::Int(from), Value::Int(to)];
         block_on(async {
-            let mut one = Nats::open(server.address, "").await.unwrap();
+            let mut one = server.open::<Nats>("").await.unwrap();
             // It has ears before it has opened its store.
             while one.api("STREAM.NAMES", &json!({})).await.unwrap().is_err() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             // Whatever the server refuses without doing anything.
-            assert_eq!(one.ask("nowhere", "", b"1").await.unwrap(), Err(NOBODY));
-            assert_eq!(one.api("STREAM.INFO.nothing", &json!({})).await.unwrap(), Err(NO_STREAM));
+            assert_eq!(one.ask("nowhere", "", b"1").await.unwrap(), Err(Error::Status(NOBODY)));
+            assert!(matches!(one.api("STREAM.INFO.nothing", &json!({})).await, Ok(Err(Error::Api(NO_STREAM, _)))));
             one.make(BUCKET).await.unwrap().unwrap();
             let expected = "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 7\r\n\r\n";
-            assert_eq!(one.ask("$KV.keys.x", expected, b"1").await.unwrap(), Err(OTHER_SEQUENCE));
-            let sessions = Sessions::<Nats>::new(vec![server.address], language, Duration::from_secs(5));
-            let all = Value::Vector(vec![Value::Int(7), Value::Int(8)]);
-            for (op, wanted) in [
-                (Op::on(Function::Read, "y", Value::Nil), Answer::ok(Value::Nil)),
-                (Op::on(Function::Cas, "y", pair(1, 2)), Answer::failed("not-done")),
-                (Op::on(Function::Write, "y", 3), Answer::ok(Value::Nil)),
-                (Op::on(Function::Cas, "y", pair(4, 5)), Answer::failed("not-done")),
-                (Op::on(Function::Cas, "y", pair(3, 5)), Answer::ok(Value::Nil)),
-                (Op::on(Function::Read, "y", Value::Nil), Answer::ok(Value::Int(5))),
-                (Op::on(Function::named("get"), "y", Value::Nil), Answer::ok(Value::Int(5))),
-                (Op::on(Function::named("get"), "z", Value::Nil), Answer::ok(Value::Nil)),
-                (Op::new(Function::named("poll"), Value::Nil), Answer::ok(Value::Vector(Vec::new()))),
-                (Op::new(Function::Add, 7), Answer::ok(Value::Nil)),
-                (Op::new(Function::Add, 8), Answer::ok(Value::Nil)),
-                (Op::new(Function::named("poll"), Value::Nil), Answer::ok(all)),
+            assert!(matches!(one.ask("$KV.keys.x", expected, b"1").await, Ok(Err(Error::Api(OTHER_SEQUENCE, _)))));
+            let client = Client::<Nats>::new(&server, "", "register", &statements);
+            client.check_register().await;
+            for (op, expected) in [
+                ("write y 5", "ok"),
+                ("get y", "ok 5"),
+                ("get z", "ok"),
+                ("poll", "ok []"),
+                ("add - 7", "ok"),
+                ("add - 8", "ok"),
+                ("poll", "ok [7,8]"),
             ] {
-                assert_eq!(sessions.ask(&op, 0).await, wanted, "{op}");
+                client.check(op, expected).await;
             }
         });
     }

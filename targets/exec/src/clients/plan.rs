@@ -2,31 +2,32 @@
 
 use std::borrow::Cow;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::time::Duration;
 
-use duress_history::Host;
+use duress_history::{Function, Host, Op};
 use duress_plug::{Opts, Problem};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::clients::amqp::{self, Amqp};
-use crate::clients::mysql::{self, Mysql};
-use crate::clients::nats::{self, Nats};
-use crate::clients::postgres::{self, Postgres};
-use crate::clients::redis::Redis;
-use crate::clients::requests::{self, Request};
-use crate::clients::sessions::Language;
-use crate::clients::zookeeper::Zookeeper;
-use crate::fill::Around;
+use super::call::Templates;
+use super::http::Request;
+use super::redis::{self, Sentinel};
+use super::sessions::Config;
+use super::template::sample;
+use super::tls::{Tls, TlsOptions};
+use super::{amqp, mysql, nats, postgres, sql, zookeeper};
+use crate::fill::{self, Around, SERVING, group};
 use crate::plan::{Filled, at, needed, pairs, port, words};
 
-/// What a workload may ask of a client that says what it knows.
+/// The operations that workloads invoke on a client.
 const OPERATIONS: &[&str] = &[
     "read",
     "write",
     "cas",
     "add",
     "remove",
+    "contains",
     "get",
     "put",
     "append",
@@ -41,36 +42,43 @@ const OPERATIONS: &[&str] = &[
     "generate",
     "increment",
     "decrement",
+    "assign",
     "send",
     "poll",
     "list",
+    "echo",
+    "propose",
 ];
 
-/// A program to be started: its command, and what is added to its environment.
+/// The templates that delimit a transaction.
+const TRANSACTION_CONTROL: &[&str] = &["begin", "commit", "rollback"];
+
+/// The options of `client` that only some kinds of client use, with those kinds.
+const APPLIES_TO: &[(&str, &[&str])] = &[
+    ("environment", &["command"]),
+    ("login", &["redis", "postgres", "mysql", "amqp", "nats"]),
+    ("tls", &["http", "redis", "postgres", "mysql"]),
+    ("sentinel", &["redis"]),
+];
+
+/// A program's command line, and the variables that are added to its environment.
 pub(crate) type Command = (Vec<String>, Vec<(String, String)>);
 
-/// Who asks a node.
+/// The kind of client, with its settings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Asking {
-    /// A program for each node.
+    /// A user's program, with one command for each node.
     Programs(Vec<Command>),
-    /// Requests, by the names of the operations.
-    Http { port: u16, requests: Vec<(String, Request)> },
-    /// Commands of Redis.
-    Redis(Language),
-    /// Statements of SQL, for PostgreSQL.
-    Postgres(Language),
-    /// The same for MySQL and MariaDB.
-    Mysql(Language),
-    /// What to do with servers of NATS.
-    Nats(Language),
-    /// What to do with nodes of ZooKeeper.
-    Zookeeper(Language),
-    /// What to do with queues of RabbitMQ.
-    Amqp(Language),
+    Http(Config<Request>),
+    Redis(Config<String>),
+    Postgres(Config<String>),
+    Mysql(Config<String>),
+    Nats(Config<String>),
+    Zookeeper(Config<String>),
+    Amqp(Config<String>),
 }
 
-/// What client hosts need to know.
+/// The configuration of a client host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Clients {
     pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
@@ -85,21 +93,16 @@ pub(crate) struct Clients {
 impl Clients {
     /// The operations that the client supports, and whether it may support others too.
     pub(crate) fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
+        let declared =
+            |has: &dyn Fn(&str) -> bool| (OPERATIONS.iter().copied().filter(|name| has(name)).collect(), false);
         match &self.asking {
-            Asking::Http { requests, .. } => {
-                let declared = |name: &&&str| requests.iter().any(|(known, _)| known == *name);
-                (OPERATIONS.iter().filter(declared).copied().collect(), false)
+            Asking::Http(config) => declared(&|name| config.templates.get(name).is_some()),
+            Asking::Zookeeper(config) | Asking::Amqp(config) | Asking::Nats(config) => {
+                declared(&|name| name != "txn" && config.templates.get(name).is_some())
             }
-            Asking::Zookeeper(language) | Asking::Amqp(language) | Asking::Nats(language) => {
-                (OPERATIONS.iter().filter(|name| **name != "txn" && language.has(name)).copied().collect(), false)
-            }
-            // Transactions are made of statements.
-            Asking::Redis(language) | Asking::Postgres(language) | Asking::Mysql(language) => {
-                let declared = |name: &&&str| match **name {
-                    "txn" => language.has("read") && (language.has("write") || language.has("append")),
-                    name => language.has(name),
-                };
-                (OPERATIONS.iter().filter(declared).copied().collect(), false)
+            Asking::Redis(config) | Asking::Postgres(config) | Asking::Mysql(config) => {
+                let has = |name: &str| config.templates.get(name).is_some();
+                declared(&|name| has(name) || (name == "txn" && has("read") && (has("write") || has("append"))))
             }
             Asking::Programs(_) => match options.group("client").is_some_and(|client| client.flag("cas")) {
                 true => (["read", "write", "cas"].as_slice().into(), true),
@@ -109,102 +112,194 @@ impl Clients {
     }
 }
 
-/// What client hosts need to know.
+/// Validates `target.client` for a cluster of these nodes.
 pub(crate) fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clients> {
-    let example =
-        "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`";
-    let missing = || Problem::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(example);
     let client = options.group("client").ok_or_else(missing)?;
-    let here = options.text("here");
-    let around = |node| Around { nodes, node, here, port: port(options), own: None };
-    let http_port = client.maybe_integer("port").map(|port| port as u16).or(port(options));
-    let language = |name: &'static str| {
-        let login =
-            |node| at("client.login", around(node).fill(client.maybe_text("login").map_or("", SmolStr::as_str)));
-        Ok(Language {
-            logins: (0..nodes.len()).map(login).collect::<Filled<_>>()?,
-            port: needed(http_port, &format!("client.{name}"))?,
-            statements: client.pairs(name).iter().map(|(name, text)| (name.to_string(), text.to_string())).collect(),
-        })
+    let planner = Planner { options, client, nodes, kind: kind(client)? };
+    let asking = match planner.kind {
+        "command" => Asking::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<Filled<_>>()?),
+        "http" => Asking::Http(planner.http()?),
+        "redis" => {
+            let login = |login: &str| if login.is_empty() { Ok(Vec::new()) } else { fill::words(login) };
+            Asking::Redis(planner.commands(redis::Command::render, login)?)
+        }
+        "postgres" => {
+            let login = |login: &str| postgres::config(login, client.group("tls").is_some());
+            Asking::Postgres(planner.commands(|text, op| sql::statement(text, op, postgres::DIALECT), login)?)
+        }
+        "mysql" => {
+            Asking::Mysql(planner.commands(|text, op| sql::statement(text, op, mysql::DIALECT), mysql::Account::parse)?)
+        }
+        "zookeeper" => Asking::Zookeeper(planner.commands(zookeeper::command, |_| Ok(()))?),
+        "amqp" => Asking::Amqp(planner.commands(amqp::command, |login| amqp::account(login).map(drop))?),
+        _ => Asking::Nats(planner.commands(nats::command, nats::account)?),
     };
-    let ways = [
-        ("command", !client.words("command").is_empty()),
-        ("http", !client.groups("http").is_empty()),
-        ("redis", !client.pairs("redis").is_empty()),
-        ("postgres", !client.pairs("postgres").is_empty()),
-        ("mysql", !client.pairs("mysql").is_empty()),
-        ("zookeeper", !client.pairs("zookeeper").is_empty()),
-        ("amqp", !client.pairs("amqp").is_empty()),
-        ("nats", !client.pairs("nats").is_empty()),
-    ];
-    let given: Vec<&str> = ways.iter().filter(|(_, given)| *given).map(|(name, _)| *name).collect();
-    let asking = match given[..] {
-        ["command"] => {
-            let each = (0..nodes.len()).map(|node| {
-                let command = words(&around(node), client, "command", "client.command")?;
-                Ok((command, pairs(&around(node), client, "environment", "client.environment")?))
-            });
-            Asking::Programs(each.collect::<Result<_, _>>()?)
-        }
-        ["http"] => {
-            let port = needed(http_port, "client.http")?;
-            let read = |(name, options): &(SmolStr, Opts)| {
-                Ok((name.to_string(), requests::read(options, &format!("client.http.{name}"))?))
-            };
-            Asking::Http { port, requests: client.groups("http").iter().map(read).collect::<Result<_, Problem>>()? }
-        }
-        ["redis"] => {
-            let language = language("redis")?;
-            language.check::<Redis>("client.redis")?;
-            Asking::Redis(language)
-        }
-        ["postgres"] => {
-            let language = language("postgres")?;
-            language.check::<Postgres>("client.postgres")?;
-            for login in &language.logins {
-                at("client.login", postgres::config(login, None))?;
-            }
-            Asking::Postgres(language)
-        }
-        ["zookeeper"] => {
-            let language = language("zookeeper")?;
-            language.check::<Zookeeper>("client.zookeeper")?;
-            Asking::Zookeeper(language)
-        }
-        ["amqp"] => {
-            let language = language("amqp")?;
-            language.check::<Amqp>("client.amqp")?;
-            for login in &language.logins {
-                at("client.login", amqp::account(login))?;
-            }
-            Asking::Amqp(language)
-        }
-        ["nats"] => {
-            let language = language("nats")?;
-            language.check::<Nats>("client.nats")?;
-            for login in &language.logins {
-                at("client.login", nats::account(login).map(drop))?;
-            }
-            Asking::Nats(language)
-        }
-        ["mysql"] => {
-            let language = language("mysql")?;
-            language.check::<Mysql>("client.mysql")?;
-            for login in &language.logins {
-                at("client.login", mysql::account(login))?;
-            }
-            Asking::Mysql(language)
-        }
-        [one, other, ..] => {
-            let path = format!("client.{other}");
-            let problem = Problem::at(path, format!("target.client has both `{one}` and `{other}`"));
-            return Err(problem.suggest("leave one"));
-        }
-        _ => return Err(missing()),
-    };
-    let connect = match client.choice("probe") {
-        "connect" => Some(needed(http_port, "client.probe")?),
-        _ => None,
-    };
+    let connect = (client.choice("probe") == "connect").then(|| planner.port("client.probe")).transpose()?;
     Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect, workload: String::new() })
+}
+
+fn missing() -> Problem {
+    Problem::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(
+        "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`",
+    )
+}
+
+fn invalid(path: &str, why: impl std::fmt::Display) -> Problem {
+    Problem::at(path, format!("target.{path}: {why}"))
+}
+
+/// The one kind of client that is configured. Options that it would ignore are refused.
+fn kind(client: &Opts) -> Filled<&'static str> {
+    let is_given = |name: &str| match name {
+        "command" => !client.words(name).is_empty(),
+        "http" => !client.groups(name).is_empty(),
+        "login" => client.maybe_text(name).is_some_and(|login| !login.is_empty()),
+        "tls" | "sentinel" => client.group(name).is_some(),
+        _ => !client.pairs(name).is_empty(),
+    };
+    let kinds = ["command", "http", "redis", "postgres", "mysql", "zookeeper", "amqp", "nats"];
+    let mut given = kinds.into_iter().filter(|kind| is_given(kind));
+    let kind = given.next().ok_or_else(missing)?;
+    if let Some(other) = given.next() {
+        let problem = Problem::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
+        return Err(problem.suggest("leave one"));
+    }
+    match APPLIES_TO.iter().find(|(option, kinds)| is_given(option) && !kinds.contains(&kind)) {
+        Some((option, kinds)) => {
+            Err(invalid(&format!("client.{option}"), format_args!("a `{kind}` client does not use it"))
+                .suggest(format!("remove it; it applies to {}", kinds.join(", "))))
+        }
+        None => Ok(kind),
+    }
+}
+
+/// The inputs from which the settings of a client are derived.
+struct Planner<'a> {
+    options: &'a Opts,
+    client: &'a Opts,
+    nodes: &'a [(Host, Ipv4Addr)],
+    kind: &'static str,
+}
+
+impl Planner<'_> {
+    fn around(&self, node: usize) -> Around<'_> {
+        Around { nodes: self.nodes, node, here: self.options.text("here"), port: port(self.options), own: None }
+    }
+
+    /// A text with its placeholders replaced, for each node.
+    fn for_each_node(&self, text: &str, path: &str) -> Filled<Vec<String>> {
+        (0..self.nodes.len()).map(|node| at(path, self.around(node).fill(text))).collect()
+    }
+
+    fn port(&self, path: &str) -> Filled<u16> {
+        needed(port(self.client).or(port(self.options)), path)
+    }
+
+    fn program(&self, node: usize) -> Filled<Command> {
+        let command = words(&self.around(node), self.client, "command", "client.command")?;
+        Ok((command, pairs(&self.around(node), self.client, "environment", "client.environment")?))
+    }
+
+    fn http(&self) -> Filled<Config<Request>> {
+        let parse = |(name, options): &(SmolStr, Opts)| {
+            Ok((name.to_string(), Request::parse(options, &format!("client.http.{name}"))?))
+        };
+        self.config(self.client.groups("http").iter().map(parse).collect::<Filled<_>>()?)
+    }
+
+    /// The settings of a client whose templates are texts. The two functions validate templates and logins.
+    fn commands<T, L>(
+        &self,
+        render: impl Fn(&str, &Op) -> Result<T, String>,
+        parse_login: impl Fn(&str) -> Result<L, String>,
+    ) -> Filled<Config<String>> {
+        let templates = self.client.pairs(self.kind).iter();
+        let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
+        for (name, template) in &config.templates.0 {
+            at(format!("client.{}.{name}", self.kind), render(template, &sample()))?;
+        }
+        for login in &config.logins {
+            at("client.login", parse_login(login))?;
+        }
+        Ok(config)
+    }
+
+    fn config<T>(&self, templates: Vec<(String, T)>) -> Filled<Config<T>> {
+        let has_transactions = matches!(self.kind, "redis" | "postgres" | "mysql");
+        let mut seen = Vec::new();
+        for (name, _) in &templates {
+            let (function, path) = (Function::named(name), format!("client.{}.{name}", self.kind));
+            let name = function.name();
+            if !(OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name))) {
+                let problem = invalid(&path, "no workload has this operation");
+                return Err(problem.suggest(format!("the operations are {}", OPERATIONS.join(", "))));
+            }
+            if seen.contains(&function) {
+                return Err(invalid(&path, format_args!("`{name}` is declared twice")));
+            }
+            seen.push(function);
+        }
+        Ok(Config {
+            port: self.port(&format!("client.{}", self.kind))?,
+            logins: self.for_each_node(self.client.maybe_text("login").map_or("", SmolStr::as_str), "client.login")?,
+            tls: self.client.group("tls").map(|tls| self.tls(tls)).transpose()?,
+            sentinel: self.client.group("sentinel").map(|sentinel| self.sentinel(sentinel)).transpose()?,
+            templates: Templates(templates),
+        })
+    }
+
+    fn tls(&self, tls: &Opts) -> Filled<TlsOptions> {
+        let here = Path::new(self.options.text("here").as_str());
+        let file = |name: &str| {
+            let path = tls.maybe_text(name).map(|path| at(format!("client.tls.{name}"), self.around(0).fill(path)));
+            path.transpose().map(|path| path.map(|path| here.join(path).to_string_lossy().into_owned()))
+        };
+        let identity = match (file("cert")?, file("key")?) {
+            (Some(cert), Some(key)) => Some((cert, key)),
+            (None, None) => None,
+            _ => return Err(invalid("client.tls", "`cert` and `key` must be given together")),
+        };
+        let names = tls.maybe_text("name").map(|name| self.for_each_node(name, "client.tls.name")).transpose()?;
+        let options = TlsOptions { ca: file("ca")?, identity, names: names.unwrap_or_default() };
+        if tls.flag("verify") && options.ca.is_none() {
+            let problem = invalid("client.tls", "the servers' certificates can't be verified without `ca`");
+            return Err(problem.suggest("give `ca: FILE`, or `verify: false`"));
+        }
+        if !tls.flag("verify") && (options.ca.is_some() || !options.names.is_empty()) {
+            return Err(invalid("client.tls.verify", "`ca` and `name` have no effect with `verify: false`"));
+        }
+        // `here` is relative until the options belong to a scenario.
+        if here.is_absolute() {
+            at("client.tls", Tls::load(&options))?;
+        }
+        Ok(options)
+    }
+
+    fn sentinel(&self, sentinel: &Opts) -> Filled<Sentinel> {
+        let master = sentinel.maybe_text("master").ok_or_else(|| invalid("client.sentinel", "`master` is missing"))?;
+        let default = [SmolStr::new_static(SERVING)];
+        let mut nodes = Vec::new();
+        for name in Some(sentinel.words("on")).filter(|on| !on.is_empty()).unwrap_or(&default) {
+            let before = nodes.len();
+            nodes.extend((0..self.nodes.len()).filter(|node| {
+                let (host, _) = &self.nodes[*node];
+                host == name || group(host) == name
+            }));
+            if nodes.len() == before {
+                return Err(invalid("client.sentinel.on", format_args!("there is no node or group {name:?}")));
+            }
+        }
+        let login = sentinel.maybe_text("login").map_or("", SmolStr::as_str);
+        if !login.is_empty() {
+            at("client.sentinel.login", fill::words(login))?;
+        }
+        Ok(Sentinel {
+            master: master.to_string(),
+            port: sentinel.integer("port") as u16,
+            login: login.into(),
+            // Every sentinel gets a turn within the time of one operation.
+            timeout: self.client.duration("timeout") / nodes.len() as u32,
+            nodes,
+        })
+    }
 }

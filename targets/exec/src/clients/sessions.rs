@@ -1,200 +1,182 @@
-//! Servers that are asked in a language of their own: a statement for each operation, over connections that are
-//! kept.
+//! The part that all built-in clients share: connection pools, timeouts and redirects.
 //!
-//! A transaction is `begin`, the statement of each of its steps, and `commit`. Until it is told to commit a server
-//! has done nothing of it, so whatever goes wrong before that is definite.
+//! An operation is never retried. It is sent a second time only after a redirect, which proves that the first server
+//! did not execute it.
 
+use std::collections::HashMap;
 use std::io;
-use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use duress_history::{Function, Op, Value};
-use duress_plug::Problem;
+use duress_history::{Op, Value};
 use serde::{Deserialize, Serialize};
-use smol_str::{SmolStr, format_smolstr};
 use tokio::time::timeout;
 
 use super::Answer;
+use super::call::{Call, Templates};
+use super::failure::Failure;
+use super::net::{Endpoint, Nodes};
+use super::redis::Sentinel;
+use super::tls::{Tls, TlsOptions};
 
-/// A connection to a server, and what it understands.
+/// The maximum number of redirects that one operation follows.
+const MAX_REDIRECTS: usize = 5;
+/// The maximum number of idle connections to one server.
+const MAX_IDLE: usize = 256;
+/// How many operations of each name are written to the client host's log, with their requests and replies. Probes
+/// are counted separately.
+const LOGGED_CALLS: usize = 8;
+
+/// A connection that speaks one protocol.
 pub(crate) trait Session: Sized + Send {
-    /// How a transaction begins and is committed unless the scenario says otherwise, and how it is given up.
-    const AROUND: [&'static str; 3];
+    /// The scenario's description of one operation.
+    type Template: Sync;
 
-    /// What only a server that serves answers: for probes, where no statement is made for them.
-    const PING: &'static str;
+    /// Connects and logs in.
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Self>;
 
-    /// Connects, as `login` says.
-    async fn open(server: SocketAddr, login: &str) -> io::Result<Self>;
+    /// Executes the call's operation and returns its result.
+    async fn run(&mut self, call: &mut Call<'_, Self::Template>) -> Result<Value, Failure>;
 
-    /// Has one statement carried out, filled in from an operation.
-    async fn say(&mut self, statement: &str, op: &Op) -> Result<Value, Refused>;
-
-    /// What a statement would be, filled in: for finding mistakes before anything runs.
-    fn written(statement: &str, op: &Op) -> Result<(), String>;
-}
-
-/// Why a statement gave nothing.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Refused {
-    /// Whether the server certainly did nothing of it.
-    pub(crate) certain: bool,
-    /// A short name for it.
-    pub(crate) why: SmolStr,
-    /// Whether the connection can be used on.
-    pub(crate) usable: bool,
-}
-
-impl Refused {
-    /// The server said so.
-    pub(crate) fn said(certain: bool, why: impl Into<SmolStr>) -> Refused {
-        Refused { certain, why: why.into(), usable: true }
+    /// The server at the other end. It differs from `requested` if the client chooses its own server.
+    fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
+        Some(requested)
     }
 
-    /// The connection is no good any more.
-    pub(crate) fn broken(why: impl Into<SmolStr>) -> Refused {
-        Refused { certain: false, why: why.into(), usable: false }
+    /// Whether the server is known to have closed this idle connection.
+    fn is_closed(&mut self) -> bool {
+        false
     }
 }
 
-impl From<io::Error> for Refused {
-    fn from(error: io::Error) -> Refused {
-        Refused::broken(format_smolstr!("connection: {error}"))
-    }
-}
-
-/// What a statement of SQL means for an operation: the value of its first row, and how many rows it found or changed.
-pub(crate) fn sql_outcome(op: &Op, value: Option<Value>, rows: u64) -> Result<Value, Refused> {
-    match op.f {
-        Function::Cas if rows == 0 => Err(Refused::said(true, "not-done")),
-        // Something else may have changed it all the same: a procedure, say.
-        _ if rows == 0 && op.f != Function::Txn && op.only_changes() => Err(Refused::said(false, "no-row")),
-        _ => Ok(value.unwrap_or_default()),
-    }
-}
-
-/// What a scenario says of such a server.
+/// The scenario's settings for a built-in client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Language {
-    /// How each server is connected to.
-    pub(crate) logins: Vec<String>,
+pub(crate) struct Config<T> {
     pub(crate) port: u16,
-    /// Statements by the names of operations, or of a transaction's steps.
-    pub(crate) statements: Vec<(String, String)>,
+    /// `client.login` for each node, with its placeholders replaced.
+    pub(crate) logins: Vec<String>,
+    pub(crate) tls: Option<TlsOptions>,
+    pub(crate) sentinel: Option<Sentinel>,
+    pub(crate) templates: Templates<T>,
 }
 
-impl Language {
-    /// Finds what is wrong with the statements; `path` is where they are.
-    pub(crate) fn check<S: Session>(&self, path: &str) -> Result<(), Problem> {
-        let sample = Op::on(Function::Cas, "k", vec![Value::Int(1), Value::Int(2)]);
-        for (name, statement) in &self.statements {
-            let path = format!("{path}.{name}");
-            let wrong = |what: String| Problem::at(path.clone(), format!("target.{path}: {what}"));
-            S::written(statement, &sample).map_err(wrong)?;
-        }
-        Ok(())
-    }
-
-    /// Whether a name has a statement.
-    pub(crate) fn has(&self, name: &str) -> bool {
-        self.statement(name).is_some()
-    }
-
-    /// Steps of transactions have short names, which mean the same.
-    fn statement(&self, name: &str) -> Option<&str> {
-        let known = Function::named(name);
-        self.statements.iter().find(|(given, _)| Function::named(given) == known).map(|(_, text)| text.as_str())
-    }
-}
-
-/// The servers, and the connections that nobody uses just now.
-#[derive(Debug)]
-pub(crate) struct Sessions<S> {
-    language: Language,
-    servers: Vec<(SocketAddr, Mutex<Vec<S>>)>,
+/// The connections of one client host.
+pub(crate) struct Sessions<S: Session> {
+    config: Config<S::Template>,
+    nodes: Nodes,
+    workload: String,
     timeout: Duration,
+    /// An error here fails every operation with the reason.
+    tls: Result<Option<Tls>, String>,
+    idle: Mutex<HashMap<SocketAddr, Vec<S>>>,
+    logged: Mutex<HashMap<(String, bool), usize>>,
+}
+
+impl<S: Session> std::fmt::Debug for Sessions<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sessions").field("nodes", &self.nodes).finish_non_exhaustive()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<S: Session> Sessions<S> {
-    pub(crate) fn new(servers: Vec<SocketAddr>, language: Language, timeout: Duration) -> Sessions<S> {
-        let servers = servers.into_iter().map(|server| (server, Mutex::default())).collect();
-        Sessions { language, servers, timeout }
+    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, workload: &str, timeout: Duration) -> Sessions<S> {
+        let tls = config.tls.as_ref().map(Tls::load).transpose();
+        let (idle, logged) = Default::default();
+        Sessions { config, nodes, workload: workload.into(), timeout, tls, idle, logged }
     }
 
+    /// Executes an operation, starting at `node`. The answer names the node that handled it last.
     pub(crate) async fn ask(&self, op: &Op, node: usize) -> Answer {
-        let Some((server, idle)) = self.servers.get(node) else { return Answer::failed("no-such-node") };
-        let idle = || idle.lock().unwrap_or_else(PoisonError::into_inner);
-        // Whether anything was said that the server may have done.
-        let mut doing = false;
-        let asked = async {
-            let known = idle().pop();
-            let mut session = match known {
-                Some(session) => session,
-                None => match S::open(*server, &self.language.logins[node]).await {
-                    Ok(session) => session,
-                    Err(e) => return Answer::failed(format_smolstr!("unreachable: {e}")),
-                },
-            };
-            match self.carry_out(&mut session, op, &mut doing).await {
-                Ok(value) => {
-                    idle().push(session);
-                    // What a server says of a change (how many it has now, `OK`) is no part of the operation.
-                    let changed = op.f != Function::Txn && op.only_changes();
-                    Answer::ok(if changed { Value::Nil } else { value })
-                }
-                Err(refused) => {
-                    let given_up = match op.f {
-                        // There may be nothing to give up any more, which is as good.
-                        Function::Txn if refused.usable => session.say(S::AROUND[2], op).await.err(),
-                        _ => None,
-                    };
-                    if refused.usable && given_up.is_none_or(|refused| refused.usable) {
-                        idle().push(session);
-                    }
-                    if refused.certain || !doing { Answer::failed(refused.why) } else { Answer::unknown(refused.why) }
-                }
-            }
+        let mut call = Call {
+            op,
+            templates: &self.config.templates,
+            workload: &self.workload,
+            redirect: None,
+            may_take_effect: false,
+            transcript: self.should_log(op).then(Vec::new),
         };
-        match timeout(self.timeout, asked).await {
-            Ok(answer) => answer,
-            Err(_) if !doing => Answer::failed("timeout"),
-            Err(_) => Answer::unknown("timeout"),
+        let mut answered_by = Some(node);
+        let result = timeout(self.timeout, self.follow_redirects(&mut call, node, &mut answered_by)).await;
+        let result = result.unwrap_or_else(|_| Err(Failure::indeterminate("timeout")));
+        if let Some(transcript) = call.transcript.take().filter(|transcript| !transcript.is_empty()) {
+            eprintln!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  "));
         }
+        let answer = match result {
+            Ok(value) => Answer::ok(value),
+            Err(failure) if failure.definite || !call.may_take_effect => Answer::failed(failure.message),
+            Err(failure) => Answer::unknown(failure.message),
+        };
+        answer.answered_by(answered_by)
     }
 
-    async fn carry_out(&self, session: &mut S, op: &Op, doing: &mut bool) -> Result<Value, Refused> {
-        let statement = |name: &str| {
-            let missing = || Refused::said(true, format_smolstr!("not-declared: {name}"));
-            self.language.statement(name).ok_or_else(missing)
+    fn should_log(&self, op: &Op) -> bool {
+        let mut logged = lock(&self.logged);
+        let count = logged.entry((op.name().to_owned(), op.is_probe())).or_default();
+        *count += 1;
+        *count <= LOGGED_CALLS
+    }
+
+    async fn follow_redirects(
+        &self,
+        call: &mut Call<'_, S::Template>,
+        mut node: usize,
+        answered_by: &mut Option<usize>,
+    ) -> Result<Value, Failure> {
+        let mut port = self.config.port;
+        for _ in 0..=MAX_REDIRECTS {
+            *answered_by = Some(node);
+            let address = self.nodes.address(node).ok_or_else(|| Failure::definite("no-such-node"))?;
+            let address = SocketAddr::new(address, port);
+            let mut session = self.check_out(node, address).await?;
+            *answered_by = session.peer(address.ip()).and_then(|peer| self.nodes.index(peer));
+            let result = session.run(call).await;
+            if result.as_ref().err().is_none_or(|failure| failure.reusable) {
+                self.check_in(address, session);
+            }
+            let Err(Failure { redirect: Some(redirect), message, .. }) = result else { return result };
+            call.may_take_effect = false;
+            if !redirect.host.is_empty() {
+                let target = self.nodes.resolve(&redirect.host).await.and_then(|address| self.nodes.index(address));
+                node =
+                    target.ok_or_else(|| Failure::definite(format_args!("{message} (not a node of the cluster)")))?;
+            }
+            port = redirect.port.unwrap_or(port);
+            call.redirect = Some(*redirect);
+        }
+        Err(Failure::definite(format_args!("too-many-redirects: no result after {MAX_REDIRECTS} redirects")))
+    }
+
+    async fn check_out(&self, node: usize, address: SocketAddr) -> Result<S, Failure> {
+        while let Some(mut session) = self.pop_idle(address) {
+            if !session.is_closed() {
+                return Ok(session);
+            }
+        }
+        let endpoint = Endpoint {
+            node,
+            address,
+            nodes: &self.nodes,
+            login: self.config.logins.get(node).map_or("", String::as_str),
+            tls: self.tls.as_ref().map_err(Failure::unsendable)?.as_ref(),
+            sentinel: self.config.sentinel.as_ref(),
         };
-        if op.f != Function::Txn {
-            let statement = match statement(op.name()) {
-                Err(_) if op.is_probe() => S::PING,
-                found => found?,
-            };
-            *doing = true;
-            return session.say(statement, op).await;
+        S::open(&endpoint).await.map_err(|e| Failure::definite(format_args!("unreachable: {e}")))
+    }
+
+    fn pop_idle(&self, address: SocketAddr) -> Option<S> {
+        lock(&self.idle).get_mut(&address)?.pop()
+    }
+
+    fn check_in(&self, address: SocketAddr, session: S) {
+        let mut idle = lock(&self.idle);
+        let pool = idle.entry(address).or_default();
+        if pool.len() < MAX_IDLE {
+            pool.push(session);
         }
-        let [begin, commit, _] = S::AROUND;
-        session.say(self.language.statement("begin").unwrap_or(begin), op).await?;
-        let mut done = Vec::new();
-        for step in op.value.as_sequence().unwrap_or_default() {
-            let Some([name, key, value]) = step.as_sequence() else { return Err(Refused::said(true, "no-step")) };
-            let (Value::Text(word) | Value::Keyword(word)) = name else { return Err(Refused::said(true, "no-step")) };
-            let step = Op::on(Function::named(word), key.clone(), value.clone());
-            let said = session.say(statement(word)?, &step).await?;
-            done.push((name, step, said));
-        }
-        *doing = true;
-        let together = session.say(self.language.statement("commit").unwrap_or(commit), op).await?;
-        // Redis answers all steps when it commits.
-        let together = together.as_sequence().unwrap_or_default();
-        let each = done.into_iter().enumerate().map(|(number, (name, step, said))| {
-            let said = together.get(number).cloned().unwrap_or(said);
-            let value = if step.f.reads() { said } else { step.value };
-            Value::Vector(vec![name.clone(), step.key.unwrap_or_default(), value])
-        });
-        Ok(Value::Vector(each.collect()))
     }
 }

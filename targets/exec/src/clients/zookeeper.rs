@@ -4,18 +4,20 @@
 //! the node if there is none; `cas /{key} {from} {to}`, by the node's version.
 
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use duress_history::{Op, Value};
-use smol_str::format_smolstr;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
-use super::redis;
-use super::sessions::{Refused, Session};
-use super::written::understood;
+use super::call::Call;
+use super::failure::Failure;
+use super::net::{self, Endpoint, MAX_REPLY, Stream};
+use super::sessions::Session;
+use super::template::{Argument, render, verbatim};
+use super::values::decode;
+use crate::fill::{Context, words};
 
 /// The errors by which the server says that it did nothing. Any other leaves that open.
 const NO_NODE: i32 = -101;
@@ -26,7 +28,6 @@ const CREATE: i32 = 1;
 const GET: i32 = 4;
 const SET: i32 = 5;
 const SYNC: i32 = 9;
-const PING: i32 = 11;
 
 /// Whatever version a node has.
 const ANY: i32 = -1;
@@ -34,18 +35,16 @@ const ANY: i32 = -1;
 const VERSION: usize = 32;
 /// How long a session should live without a word, in milliseconds. The server may say less.
 const LIFE: i32 = 40_000;
-/// No answer may be longer, in bytes.
-const LONGEST: usize = 16 << 20;
+/// The characters that are percent-encoded in a key, in addition to those outside ASCII.
+const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
 
 /// A connection, which is a session of its own.
-#[derive(Debug)]
 pub(crate) struct Zookeeper {
-    stream: BufReader<TcpStream>,
-    server: SocketAddr,
+    stream: Stream,
     /// The number of the last request.
     last: i32,
-    /// How long it may be silent before one should ask whether the session still lives.
-    patience: Duration,
+    /// The idle time after which the session is too close to its expiry to be used.
+    max_idle: Duration,
     used: Instant,
 }
 
@@ -67,7 +66,7 @@ fn buffer(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
 impl Zookeeper {
     async fn frame(&mut self) -> io::Result<Vec<u8>> {
         let length = self.stream.read_u32().await? as usize;
-        if length > LONGEST {
+        if length > MAX_REPLY {
             return Err(io::Error::other("this is not ZooKeeper"));
         }
         let mut frame = vec![0; length];
@@ -78,12 +77,12 @@ impl Zookeeper {
     async fn send(&mut self, content: &[u8]) -> io::Result<()> {
         let mut frame = Vec::new();
         text(&mut frame, content);
-        self.stream.write_all(&frame).await
+        net::send(&mut self.stream, &frame).await
     }
 
     async fn ask(&mut self, kind: i32, content: &[u8]) -> io::Result<Said> {
         self.last += 1;
-        let number = if kind == PING { -2 } else { self.last };
+        let number = self.last;
         self.send(&[&number.to_be_bytes()[..], &kind.to_be_bytes(), content].concat()).await?;
         loop {
             let answer = self.frame().await?;
@@ -96,8 +95,8 @@ impl Zookeeper {
         }
     }
 
-    /// A node's value and version.
-    async fn get(&mut self, path: &str) -> io::Result<Result<(Value, i32), i32>> {
+    /// A node's data, not decoded, and its version.
+    async fn get(&mut self, path: &str) -> io::Result<Result<(String, i32), i32>> {
         let mut request = Vec::new();
         text(&mut request, path.as_bytes());
         request.push(0);
@@ -107,7 +106,7 @@ impl Zookeeper {
                 let (value, stat) = buffer(&answer)?;
                 let version = stat.get(VERSION..VERSION + 4).ok_or(io::ErrorKind::UnexpectedEof)?;
                 let version = i32::from_be_bytes([version[0], version[1], version[2], version[3]]);
-                Ok((understood(&String::from_utf8_lossy(value)), version))
+                Ok((String::from_utf8_lossy(value).into_owned(), version))
             }
         })
     }
@@ -145,7 +144,7 @@ impl Zookeeper {
         Ok(match words[..] {
             ["get", path] | ["sync", "get", path] => match self.get(path).await? {
                 Err(NO_NODE) => Ok(Value::Nil),
-                found => found.map(|(value, _)| value),
+                found => found.map(|(data, _)| data.as_str().into()),
             },
             ["set", path, value] => {
                 let mut said = self.set(path, value, ANY).await?;
@@ -158,7 +157,7 @@ impl Zookeeper {
                 said.map(|_| Value::Nil)
             }
             ["cas", path, from, to] => match self.get(path).await? {
-                Ok((value, version)) if value == understood(from) => {
+                Ok((value, version)) if decode(&value) == decode(from) => {
                     self.set(path, to, version).await?.map(|_| Value::Nil)
                 }
                 Ok(_) => Err(BAD_VERSION),
@@ -170,46 +169,63 @@ impl Zookeeper {
 }
 
 impl Session for Zookeeper {
-    const AROUND: [&'static str; 3] = ["", "", ""];
-    const PING: &'static str = "get /";
+    type Template = String;
 
-    async fn open(server: SocketAddr, _login: &str) -> io::Result<Zookeeper> {
-        let stream = TcpStream::connect(server).await?;
-        stream.set_nodelay(true)?;
-        let stream = BufReader::new(stream);
-        let mut client = Zookeeper { stream, server, last: 0, patience: Duration::ZERO, used: Instant::now() };
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Zookeeper> {
+        let stream = endpoint.connect().await?;
+        let mut client = Zookeeper { stream, last: 0, max_idle: Duration::ZERO, used: Instant::now() };
         // Version 0, nothing seen so far, and a new session with an empty password of 16 bytes.
         let hello = [&[0; 12][..], &LIFE.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16], &[0]].concat();
         client.send(&hello).await?;
         let answer = client.frame().await?;
         let life = answer.get(4..8).ok_or(io::ErrorKind::UnexpectedEof)?;
         let life = i32::from_be_bytes([life[0], life[1], life[2], life[3]]);
-        client.patience = Duration::from_millis(u64::try_from(life).unwrap_or(0) / 3);
+        client.max_idle = Duration::from_millis(u64::try_from(life).unwrap_or(0) / 3);
         Ok(client)
     }
 
-    async fn say(&mut self, statement: &str, op: &Op) -> Result<Value, Refused> {
-        let statement = command(statement, op).map_err(|what| Refused::said(true, what))?;
-        // A session that nobody used for a while may have ended, and then nothing was asked yet.
-        if self.used.elapsed() > self.patience && !matches!(self.ask(PING, &[]).await, Ok(Ok(_))) {
-            let again = Zookeeper::open(self.server, "").await;
-            *self =
-                again.map_err(|e| Refused { certain: true, ..Refused::broken(format_smolstr!("unreachable: {e}")) })?;
-        }
-        match self.carry_out(&statement).await? {
-            Err(NO_NODE | BAD_VERSION | NODE_EXISTS) => Err(Refused::said(true, "not-done")),
-            Err(error) => Err(Refused::said(false, format_smolstr!("error{error}"))),
-            Ok(value) => Ok(value),
-        }
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let template = if call.is_ping() { "get /" } else { call.template(call.op)? };
+        let words = command(template, call.op).map_err(Failure::unsendable)?;
+        call.log_request(words.join(" "));
+        call.may_take_effect = true;
+        let reply = self.carry_out(&words).await?.map_err(failure);
+        call.log_result(&reply);
+        call.decode(&reply?)
     }
 
-    fn written(statement: &str, op: &Op) -> Result<(), String> {
-        command(statement, op).map(|_| ())
+    fn is_closed(&mut self) -> bool {
+        self.used.elapsed() > self.max_idle || net::is_closed(&mut self.stream)
     }
 }
 
-fn command(statement: &str, op: &Op) -> Result<Vec<String>, String> {
-    let words = redis::command(statement, op)?;
+/// Classifies an error code. Replies carry no text, so the names are those of `KeeperException.Code`.
+fn failure(code: i32) -> Failure {
+    let name = match code {
+        NO_NODE => return Failure::definite("not-done: NONODE"),
+        BAD_VERSION => return Failure::not_done(),
+        NODE_EXISTS => return Failure::definite("not-done: NODEEXISTS"),
+        -4 => "CONNECTIONLOSS",
+        -7 => "OPERATIONTIMEOUT",
+        -8 => "BADARGUMENTS",
+        -102 => "NOAUTH",
+        -112 => "SESSIONEXPIRED",
+        -118 => "SESSIONMOVED",
+        -119 => "NOTREADONLY",
+        _ => "an error of the server",
+    };
+    Failure::indeterminate(format_args!("error{code}: {name}")).closing()
+}
+
+/// Keeps an argument within one segment of a path.
+fn path_segment(argument: &Argument, _: Context<'_>) -> Result<String, String> {
+    Ok(utf8_percent_encode(&argument.text, RESERVED).to_string())
+}
+
+/// The words of a command for `op`.
+pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
+    let word = |word: &String| render(word, op, if word.starts_with('/') { &path_segment } else { &verbatim });
+    let words: Vec<String> = words(template)?.iter().map(word).collect::<Result<_, _>>()?;
     let verbs: Vec<&str> = words.iter().map(String::as_str).collect();
     match verbs[..] {
         ["get", path] | ["sync", "get", path] | ["set", path, _] | ["cas", path, _, _] if path.starts_with('/') => {
@@ -229,9 +245,7 @@ mod tests {
 
     use duress_history::Function;
 
-    use super::super::Answer;
-    use super::super::servers::{Server, block_on, needs};
-    use super::super::sessions::{Language, Sessions};
+    use super::super::servers::{Client, Server, block_on, needs};
     use super::*;
 
     const JAR: &str = "/usr/share/java/zookeeper.jar";
@@ -258,20 +272,12 @@ mod tests {
         }
         let folder = tempfile::tempdir().unwrap();
         let server = server(folder.path());
-        let statements = [
-            ("read", "sync get /{key}"),
-            ("write", "set /{key} {value}"),
-            ("cas", "cas /{key} {from} {to}"),
-            ("get", "get /{key}"),
-        ];
-        let statements = statements.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
-        let language = Language { logins: vec![String::new()], port: 0, statements };
-        language.check::<Zookeeper>("client.zookeeper").unwrap();
-        let pair = |from: i64, to: i64| vec![Value::Int(from), Value::Int(to)];
+        let statements =
+            [("read", "sync get /{key}"), ("write", "set /{key} {value}"), ("cas", "cas /{key} {from} {to}")];
         block_on(async {
             // It takes connections a moment before it has ears for them.
             let mut one = loop {
-                let open = Zookeeper::open(server.address, "");
+                let open = server.open::<Zookeeper>("");
                 if let Ok(Ok(one)) = tokio::time::timeout(Duration::from_secs(1), open).await {
                     break one;
                 }
@@ -281,21 +287,11 @@ mod tests {
             one.create("/x", "1").await.unwrap().unwrap();
             assert_eq!(one.create("/x", "1").await.unwrap(), Err(NODE_EXISTS));
             assert_eq!(one.set("/x", "1", 7).await.unwrap(), Err(BAD_VERSION));
-            let sessions = Sessions::<Zookeeper>::new(vec![server.address], language, Duration::from_secs(5));
-            for (op, wanted) in [
-                (Op::on(Function::Read, "y", Value::Nil), Answer::ok(Value::Nil)),
-                (Op::on(Function::Cas, "y", pair(1, 2)), Answer::failed("not-done")),
-                (Op::on(Function::Write, "y", 3), Answer::ok(Value::Nil)),
-                (Op::on(Function::Cas, "y", pair(4, 5)), Answer::failed("not-done")),
-                (Op::on(Function::Cas, "y", pair(3, 5)), Answer::ok(Value::Nil)),
-                (Op::on(Function::Read, "y", Value::Nil), Answer::ok(Value::Int(5))),
-            ] {
-                assert_eq!(sessions.ask(&op, 0).await, wanted, "{op}");
-            }
+            let client = Client::<Zookeeper>::new(&server, "", "register", &statements);
+            client.check_register().await;
             // Its session is over by now, and another one begins.
             tokio::time::sleep(Duration::from_millis(2_500)).await;
-            let write = Op::on(Function::Write, "y", 6);
-            assert_eq!(sessions.ask(&write, 0).await, Answer::ok(Value::Nil));
+            client.check("write y 6", "ok").await;
         });
     }
 
