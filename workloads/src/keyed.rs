@@ -29,6 +29,11 @@ pub(crate) trait Thing: Send {
 
     /// What is asked of one when everything is healed. What reads is asked of two nodes.
     fn last(&self, one: &Self::One) -> Vec<Op>;
+
+    /// Whether a final operation that completed like this has to be repeated to see the rest of the object.
+    fn has_more(&self, _completion: &Completion) -> bool {
+        false
+    }
 }
 
 /// What a decision is about; the last word of its key.
@@ -69,6 +74,8 @@ pub(crate) struct Keyed<T: Thing> {
     /// Every retired object, oldest first. All of them are read back in the final phase.
     retired: Vec<InUse<T::One>>,
     slots: Vec<Standing>,
+    /// How many final operations have been repeated. Invariant: at most as many as the slots have begun.
+    repeated: u64,
 }
 
 impl<T: Thing> Keyed<T> {
@@ -76,7 +83,7 @@ impl<T: Thing> Keyed<T> {
     pub(crate) fn new(thing: T, keys: usize, ops_per_key: u32, size: &Size, seed: Seed) -> Keyed<T> {
         let active = (0..keys.max(1) as u64).map(|number| fresh(&thing, number)).collect();
         let slots = vec![Standing::default(); size.concurrency];
-        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots }
+        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots, repeated: 0 }
     }
 
     /// The number of the next one tells its place and generation, so that one place's pace doesn't
@@ -143,6 +150,12 @@ impl<T: Thing> Generator for Keyed<T> {
             }
         }
         operations
+    }
+
+    fn follow_up(&mut self, _node: usize, completion: &Completion) -> Option<Op> {
+        let repeat = self.thing.has_more(completion) && self.repeated < self.slots.iter().map(|slot| slot.begun).sum();
+        self.repeated += u64::from(repeat);
+        repeat.then(|| completion.op.clone())
     }
 }
 

@@ -101,4 +101,9 @@ impl Thing for Queues {
     fn last(&self, queue: &Queue) -> Vec<Op> {
         vec![Op::on(Function::Dequeue, &queue.name, Value::Nil); queue.left as usize + 1]
     }
+
+    /// A queue that redelivers holds more elements than were counted, so dequeues go on until it is empty.
+    fn has_more(&self, completion: &Completion) -> bool {
+        completion.outcome == Outcome::Ok && !completion.result.is_nil()
+    }
 }

@@ -351,3 +351,18 @@ fn a_set_workload_lasts_for_its_time_at_any_rate() {
     let (seen, _) = run(config(chosen), 1, |_, _| (Outcome::Ok, Value::Nil, Duration::from_micros(100)));
     assert!(seen.last().unwrap().at > ms(9_990), "{} adds", seen.len());
 }
+
+#[test]
+fn a_queue_is_drained_until_it_is_empty_within_a_bound() {
+    let (chosen, size) = config(Chosen::new(duress_workloads::named("queue").unwrap(), &[]));
+    let mut generator = chosen.workload.generator(&chosen.options, &size, Seed(1));
+    for _ in 0..10 {
+        generator.next(Slot { index: 0, process: Process(0) }, Duration::ZERO);
+    }
+    let op = generator.finale()[0].op.clone();
+    let (process, outcome) = (Process(9), Outcome::Ok);
+    let empty = Completion { process, outcome, op, result: Value::Nil, error: None, node: None, term: None };
+    assert_eq!(generator.follow_up(0, &empty), None);
+    let redelivered = Completion { result: Value::Int(1), ..empty };
+    assert_eq!((0..100).map_while(|_| generator.follow_up(0, &redelivered)).count(), 10);
+}

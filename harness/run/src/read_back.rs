@@ -69,9 +69,9 @@ async fn read(clients: Arc<Clients>, generator: SharedGenerator, number: usize, 
     }
 }
 
-/// Performs an operation, and repeats it after a failure if it changes nothing.
+/// Performs an operation, and repeats it after a failure if that is harmless.
 async fn perform(clients: &Clients, seat: &mut Seat, op: Op) -> Completion {
-    let retries = if is_read_only(&op) { MAX_ATTEMPTS - 1 } else { 0 };
+    let retries = if is_repeatable(&op) { MAX_ATTEMPTS - 1 } else { 0 };
     for _ in 0..retries {
         let completion = clients.perform(seat, op.clone()).await;
         if completion.outcome == Outcome::Ok {
@@ -82,10 +82,11 @@ async fn perform(clients: &Clients, seat: &mut Seat, op: Op) -> Completion {
     clients.perform(seat, op).await
 }
 
-fn is_read_only(op: &Op) -> bool {
+fn is_repeatable(op: &Op) -> bool {
     let reads = |step: &Value| matches!(step.as_sequence(), Some([Value::Keyword(name), ..]) if name == "r");
     match op.f {
         Function::Txn => op.value.as_sequence().is_some_and(|steps| steps.iter().all(reads)),
+        Function::Dequeue => true,
         _ => op.f.reads() || op.f.name() == "contains",
     }
 }
