@@ -4,10 +4,11 @@
 #   apt-get install nats-server
 #   duress run examples/systems/nats.yaml
 #
-# Version 2.9 loses a few messages where processes are killed, too, and the machines go on: the last milliseconds', so it
-# shows with many messages, and not in every run.
+# Version 2.9 also loses a few messages when only its processes are killed. They are those of the last milliseconds,
+# so it takes many messages and several crashes to show reliably:
 #
-#   duress run examples/systems/nats.yaml --set 'faults=[{at: 8s, lasts: 1s, crash: all}]' --set workload.rate=2000
+#   duress run examples/systems/nats.yaml --time 45s --set workload.rate=2000 \
+#     --set 'faults=[{at: 4s, every: 5s, times: 8, lasts: 500ms, crash: all}]'
 
 target:
   kind: exec
