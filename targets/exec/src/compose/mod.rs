@@ -182,6 +182,10 @@ impl AsPrograms for Compose {
         self.workload_clients(options, hosts, hosts.nodes.len(), "")
     }
 
+    fn tests_client(&self, options: &Opts) -> bool {
+        Exec.tests_client(options)
+    }
+
     fn may_end(&self, options: &Opts) -> bool {
         Exec.may_end(options)
     }
