@@ -51,17 +51,26 @@ pub(crate) async fn read_back(
             tracing::warn!("the read-back ran out of time after {number} operations; raise `limits.recovery`");
             break;
         }
-        running.spawn(read(clients.clone(), generator.clone(), number, operation));
+        running.spawn(read(clients.clone(), generator.clone(), number, operation, nodes));
     }
     while running.join_next().await.is_some() {}
 }
 
 /// Performs one final operation and those that continue it. Returns whether the last one succeeded.
-async fn read(clients: Arc<Clients>, generator: SharedGenerator, number: usize, first: FinalOp) -> bool {
+async fn read(clients: Arc<Clients>, generator: SharedGenerator, number: usize, first: FinalOp, nodes: usize) -> bool {
     let mut seat = clients.extra_seat(number, first.node);
     let mut op = first.op;
     loop {
-        let completion = perform(&clients, &mut seat, op).await;
+        let mut completion = perform(&clients, &mut seat, op.clone()).await;
+        // Any node may serve a key, and in some systems only the leader does.
+        let is_keyed_read = is_read_only(&op) && (op.key.is_some() || op.f == Function::Txn);
+        for offset in 1..nodes {
+            if !is_keyed_read || completion.outcome != Outcome::Fail {
+                break;
+            }
+            seat.ask((first.node + offset) % nodes);
+            completion = clients.perform(&mut seat, op.clone()).await;
+        }
         match generator.lock().unwrap_or_else(PoisonError::into_inner).follow_up(first.node, &completion) {
             Some(next) => op = next,
             None => return completion.outcome == Outcome::Ok,
