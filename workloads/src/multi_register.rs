@@ -51,7 +51,7 @@ impl Workload for Plug {
     fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
         let [registers, steps] = ["registers", "steps"].map(|name| options.integer(name));
-        let groups = Groups { registers, steps, mix: options.weights(MIX).to_vec(), write: "w" };
+        let groups = Groups { registers, steps, mix: options.weights(MIX).to_vec(), write: "w", writes_per_key: None };
         Box::new(Keyed::new(groups, keys as usize, ops_per_key as u32, size, seed))
     }
 
@@ -70,6 +70,8 @@ pub(crate) struct Groups {
     pub(crate) mix: Vec<u64>,
     /// What a step that writes is called.
     pub(crate) write: &'static str,
+    /// After this many writes, a register is only read.
+    pub(crate) writes_per_key: Option<u64>,
 }
 
 pub(crate) struct Group {
@@ -77,6 +79,8 @@ pub(crate) struct Group {
     first: u64,
     /// Values given out; each is written once.
     given: i64,
+    /// The number of writes to each register.
+    writes: Vec<u64>,
 }
 
 /// One step of a transaction.
@@ -88,7 +92,7 @@ impl Thing for Groups {
     type One = Group;
 
     fn fresh(&self, number: u64) -> Group {
-        Group { first: number.saturating_mul(self.registers), given: 0 }
+        Group { first: number.saturating_mul(self.registers), given: 0, writes: vec![0; self.registers as usize] }
     }
 
     fn next(&self, group: &mut Group, decide: impl Fn(u64) -> Decision) -> Op {
@@ -96,9 +100,11 @@ impl Thing for Groups {
         let steps = (0..count).map(|number| {
             let [which, kind] = [1, 2].map(|about| decide(OWN + 2 * number + about));
             let register = group.first + which.below(self.registers);
-            if drawn(&self.mix, kind) == 0 {
+            let writes = &mut group.writes[(register - group.first) as usize];
+            if drawn(&self.mix, kind) == 0 || Some(*writes) == self.writes_per_key {
                 return step("r", register, Value::Nil);
             }
+            *writes += 1;
             group.given += 1;
             step(self.write, register, group.given.into())
         });

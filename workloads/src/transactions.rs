@@ -6,7 +6,7 @@
 
 use duress_checkers::Judge;
 use duress_checkers::models::transactions::{ISOLATION, Transactions};
-use duress_checkers::transactions::Kind;
+use duress_checkers::transactions::{Kind, Level};
 use duress_history::{Function, Op, Value};
 use duress_plug::{Facts, Opt, Opts, Problem, Shrink, Value as Chosen};
 use duress_seed::{Decision, Seed};
@@ -20,6 +20,8 @@ const PROMISED: Opt = ISOLATION.or("what the target promises; strict-serializabl
     Chosen::Name(draft.isolation().unwrap_or("strict-serializable"))
 });
 
+const ALSO_CHECK: &str = "also_check";
+
 static MIXED: &[Opt] = &[
     Opt::concurrency(),
     Opt::rate(),
@@ -27,9 +29,17 @@ static MIXED: &[Opt] = &[
     Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
     Opt::integer("registers", 1..=64, 8, "Lists or registers of a group."),
     Opt::integer("ops_per_key", 1..=100_000, 400, "Transactions on a group before it is replaced by a fresh one."),
+    Opt::integer(
+        "writes_per_key",
+        1..=1_000_000,
+        16,
+        "Writes to a list or register, after which it is only read; no limit if empty.",
+    )
+    .unset(),
     Opt::integer("steps", 1..=16, 4, "A transaction has from 1 to so many steps."),
     Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
     PROMISED,
+    Opt::words(ALSO_CHECK, "Further isolation levels that transactions must keep."),
 ];
 
 static SKEWED: &[Opt] = &[
@@ -81,6 +91,7 @@ impl duress_plug::Workload for Plug {
     }
 
     fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+        further_levels(options)?;
         if options.has(MIX) { check_mix(options) } else { Ok(()) }
     }
 
@@ -97,7 +108,14 @@ impl Workload for Plug {
             Plug::Lists | Plug::Registers => {
                 let write = if matches!(self, Plug::Lists) { "append" } else { "w" };
                 let (steps, mix) = (options.integer("steps"), options.weights(MIX).to_vec());
-                Box::new(Keyed::new(Groups { registers, steps, mix, write }, keys, ops_per_key, size, seed))
+                let writes_per_key = options.maybe_integer("writes_per_key");
+                Box::new(Keyed::new(
+                    Groups { registers, steps, mix, write, writes_per_key },
+                    keys,
+                    ops_per_key,
+                    size,
+                    seed,
+                ))
             }
             Plug::Skewed => Box::new(Keyed::new(Skews { registers }, keys, ops_per_key, size, seed)),
         }
@@ -105,8 +123,18 @@ impl Workload for Plug {
 
     fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
         let kind = if matches!(self, Plug::Lists) { Kind::ListAppend } else { Kind::Register };
-        vec![Box::new(Transactions::chosen(kind, options))]
+        let further = further_levels(options).unwrap_or_default().into_iter();
+        let further = further.map(|level| Transactions { kind, level: Some(level) });
+        let all = std::iter::once(Transactions::chosen(kind, options)).chain(further);
+        all.map(|judge| Box::new(judge) as Box<dyn Judge>).collect()
     }
+}
+
+/// The levels of the option `also_check`.
+fn further_levels(options: &Opts) -> Result<Vec<Level>, Problem> {
+    let names = if options.has(ALSO_CHECK) { options.words(ALSO_CHECK) } else { &[] };
+    let unknown = |name| Problem::new(&[ALSO_CHECK], format!("there is no isolation level named {name:?}"));
+    names.iter().map(|name| Level::named(name).ok_or_else(|| unknown(name))).collect()
 }
 
 struct Skews {
