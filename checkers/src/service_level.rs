@@ -82,6 +82,7 @@ impl Judge for ServiceLevel {
         } else {
             Report::valid(self.name(), summary)
         };
+        report.cover("limits checked", found.iter().filter(|(seen, _)| seen.is_some()).count(), found.len());
         if let Some(share) = service.availability {
             report.figure("available_percent", share * 100.0);
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use duress_history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::maelstrom::{is_maelstrom, messages_per_operation};
 use crate::{Class, Judge, Report, Run, Settings, Table, words};
 
 /// Availability is counted in windows of this length.
@@ -43,7 +44,7 @@ impl Judge for Stats {
         let total = ok + fail + info;
         let main = main_phase(run);
         let throughput = throughput(run, main);
-        let messages = sent_each(run, "messages", main, throughput);
+        let messages = messages_each(run, main, throughput);
         let bytes = sent_each(run, "bytes", main, throughput);
         let rounds = rounds(run);
         let availability = availability(run, main);
@@ -66,8 +67,10 @@ impl Judge for Stats {
             };
             Report::unknown(self.name(), class, format!("{said}; a verdict needs at least {needed}."))
         } else {
+            // Maelstrom defines availability differently, and has its own checker for it.
             let share = availability
                 .overall
+                .filter(|_| !is_maelstrom(run))
                 .map_or(String::new(), |share| format!("; available {:.1} % of the time", share * 100.0));
             let each = match (messages, bytes) {
                 (Some(messages), Some(bytes)) => format!(", {messages:.1} messages and {bytes:.0} bytes each"),
@@ -87,7 +90,6 @@ impl Judge for Stats {
         for (name, value) in [("operations", total), ("ok", ok), ("fail", fail), ("info", info)] {
             report.figure(name, value as f64);
         }
-        report.cover("operations counted", total, total);
         report.figure("duration_s", run.end.seconds());
         report.figure("throughput_per_s", throughput);
         report.figure("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
@@ -135,7 +137,7 @@ pub(crate) fn service(run: &Run<'_>) -> Service {
     Service {
         availability: availability(run, main).overall,
         longest: latencies.max(),
-        messages: sent_each(run, "messages", main, throughput(run, main)),
+        messages: messages_each(run, main, throughput(run, main)),
     }
 }
 
@@ -144,6 +146,11 @@ fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
     let seconds = words::between(main.0, main.1).as_secs_f64();
     let ended = run.confirmed().filter_map(|(_, o)| o.ended()).filter(|at| *at >= main.0 && *at < main.1).count();
     if seconds > 0.0 { ended as f64 / seconds } else { 0.0 }
+}
+
+/// Messages per operation. Runs of Maelstrom nodes use Maelstrom's definition, so that its published figures apply.
+fn messages_each(run: &Run<'_>, main: (Time, Time), throughput: f64) -> Option<f64> {
+    if is_maelstrom(run) { messages_per_operation(run) } else { sent_each(run, "messages", main, throughput) }
 }
 
 /// How many messages or bytes nodes sent for each operation that succeeded.
@@ -173,7 +180,9 @@ struct Kind {
 
 fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, Kind> {
     let mut kinds: BTreeMap<&str, Kind> = BTreeMap::new();
-    for operation in run.operations.iter() {
+    // Probes never reach a Maelstrom node.
+    let with_probes = !is_maelstrom(run);
+    for operation in run.operations.iter().filter(|operation| with_probes || !operation.op.is_probe()) {
         let kind = kinds.entry(operation.op.name()).or_default();
         match operation.outcome {
             Outcome::Ok => {

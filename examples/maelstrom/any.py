@@ -48,7 +48,7 @@ def work(kind, body):
     elif kind == "list_committed_offsets":
         return {"offsets": {key: committed[key] for key in body["keys"] if key in committed}}
     elif kind == "read" and workload != "lin-kv":
-        return {"messages": elements, "value": total if "counter" in workload else elements}
+        return {"messages" if workload == "broadcast" else "value": total if "counter" in workload else elements}
     elif kind == "write":
         store[body["key"]] = body["value"]
     elif body["key"] not in store:

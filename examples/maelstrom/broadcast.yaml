@@ -14,8 +14,9 @@ target:
   command: [python3, "{here}/broadcast.py"]
   environment: {GOSSIP: repeated}
   serves: broadcast             # or lin-kv, g-set, unique-ids, txn-rw-register
+  settle: 3s                    # the wait before the final reads; 10s by default
 
-workload: {kind: set, rate: 50}
+workload: {kind: broadcast, rate: 50}
 
 time: 12s
 

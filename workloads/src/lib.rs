@@ -8,11 +8,13 @@
 
 pub mod append_log;
 pub mod bank;
+pub mod broadcast;
 pub mod client;
 pub mod consensus;
 pub mod counter;
 pub mod echo;
 mod generator;
+pub mod idle;
 pub mod kafka;
 mod keyed;
 pub mod limit;

@@ -11,8 +11,8 @@ use smol_str::format_smolstr;
 
 use crate::limit::{OpLimit, Stagger, TimeLimit};
 use crate::{
-    Generator, Small, append_log, bank, consensus, counter, echo, kafka, lock, multi_register, pn_counter, queue,
-    register, set, set_removes, transactions, unique_ids,
+    Generator, Small, append_log, bank, broadcast, consensus, counter, echo, idle, kafka, lock, multi_register,
+    pn_counter, queue, register, set, set_removes, transactions, unique_ids,
 };
 
 /// Every workload. What is meant by no name comes first.
@@ -34,6 +34,8 @@ pub static ALL: &[&'static dyn Workload] = &[
     &kafka::Plug,
     &echo::Plug,
     &consensus::Plug,
+    &broadcast::Plug,
+    &idle::Plug,
 ];
 
 /// What the harness asks to see whether a node serves: the operation that the target names for it,

@@ -147,7 +147,7 @@ fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
 
 #[test]
 fn a_seed_fixes_the_operations() {
-    for workload in duress_workloads::ALL {
+    for workload in duress_workloads::ALL.iter().filter(|workload| workload.name() != "idle") {
         let options = Chosen::new(*workload, &[]);
         let go = |seed| match workload.name() {
             "lock" => run(config(options.clone()), seed, locks()),

@@ -169,7 +169,7 @@ fn truth_is_valid_and_lies_are_found() {
     let isolated = |workload: &&&dyn duress_workloads::Workload| {
         workload.options().iter().any(|option| option.name == duress_checkers::models::transactions::ISOLATION.name)
     };
-    for workload in ALL.iter().filter(|workload| !isolated(workload)) {
+    for workload in ALL.iter().filter(|workload| !isolated(workload) && workload.name() != "idle") {
         let chosen = match workload.name() {
             "set" => Chosen::new(&set::Plug, &[("rate", duress_plug::Value::Nothing)]),
             "lock" => Chosen::new(&lock::Plug, &[("fencing", false.into()), ("hold", hold.into())]),

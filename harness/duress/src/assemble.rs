@@ -209,6 +209,9 @@ pub(crate) fn checkers(scenario: &Scenario, hand: Option<&Run<'_>>) -> Vec<Box<d
     if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {
         checkers.push(Box::new(ServiceLevel { min_available, max_latency, max_messages }));
     }
+    if scenario.target.kind() == "maelstrom" {
+        checkers.extend(duress_checkers::maelstrom::checkers(scenario.target.options()));
+    }
     if plugs::of(scenario).is_ok_and(|kit| kit.programs().is_some()) {
         checkers.push(Box::new(NodeEnds));
     }

@@ -32,6 +32,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         findings.doubts.push("Nothing ever came back.".into());
     }
     findings.figure("answered", answered);
+    findings.coverage.push(("echoes compared", answered, history.operations.len()));
     findings.fine = format!("{} came back as sent.", words::count(answered, "message"));
     Ok(findings)
 }

@@ -33,6 +33,8 @@ pub(super) struct Findings {
     pub(super) figures: BTreeMap<&'static str, f64>,
     /// Tables.
     pub(super) tables: Vec<Table>,
+    /// Arguments for [`Report::cover`].
+    pub(super) coverage: Vec<(&'static str, usize, usize)>,
 }
 
 impl Findings {
@@ -95,6 +97,9 @@ impl Findings {
         report.figure("violations", self.wrong.len() as f64);
         for (name, value) in self.figures {
             report.figure(name, value);
+        }
+        for (what, examined, total) in self.coverage {
+            report.cover(what, examined, total);
         }
         report.tables = self.tables;
         report

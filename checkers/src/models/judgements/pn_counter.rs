@@ -124,10 +124,30 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     if finals == 0 {
         findings.doubts.push("The counter was not read after the last add.".into());
     }
+    if !history.foreign {
+        check_every_node_was_read(history, &mut findings);
+    }
     findings.figure("final_reads", finals);
     findings.fine = format!(
         "{} the sum of all adds.",
         if finals == 1 { "1 final read gives".into() } else { format!("{finals} final reads give") }
     );
     Ok(findings)
+}
+
+/// A node whose final reads all failed may hold any value.
+fn check_every_node_was_read(history: &Run<'_>, findings: &mut Findings) {
+    let mut read: BTreeMap<&str, bool> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|o| history.phase_at(o.invoked.index as usize) >= Phase::Final) {
+        if let Some(client) = &operation.client {
+            *read.entry(&client.node).or_default() |= operation.outcome == Outcome::Ok;
+        }
+    }
+    let unread: Vec<&str> = read.iter().filter(|(_, ok)| !**ok).map(|(node, _)| *node).collect();
+    if !unread.is_empty() {
+        findings.doubts.push(format!("The final read failed on {}.", words::list(&unread, 9)));
+    }
+    if !read.is_empty() {
+        findings.coverage.push(("nodes read back", read.len() - unread.len(), read.len()));
+    }
 }

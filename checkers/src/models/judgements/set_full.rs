@@ -87,9 +87,12 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     ] {
         findings.figure(name, value);
     }
+    findings.coverage.push(("elements read back", stable + lost, stable + lost + never_read));
+    let latencies = stable_latencies(&stable_after, &mut findings).filter(|_| !history.foreign).unwrap_or_default();
     findings.latencies("until stably there", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);
     findings.latencies("until lost", ["lost_p50_ms", "lost_p99_ms", "lost_max_ms"], lost_after);
-    findings.fine = format!("{} stable, none lost, {never_read} never read.", words::count(stable, "element"));
+    findings.fine =
+        format!("{} stable, none lost, {never_read} never read.{latencies}", words::count(stable, "element"));
     if stale > 0 {
         findings.remarks.push(format!(
             "{} {} missing from some later read.",
@@ -98,6 +101,16 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         ));
     }
     Ok(findings)
+}
+
+/// Records the quantiles that Jepsen reports besides the median, p99 and maximum, and returns a sentence for the summary.
+fn stable_latencies(nanos: &[u64], findings: &mut Findings) -> Option<String> {
+    let mut sorted = nanos.to_vec();
+    sorted.sort_unstable();
+    let quantile = |percent: usize| Some(*sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1)? as f64 / 1e6);
+    let (median, p95, max) = (quantile(50)?, quantile(95)?, quantile(100)?);
+    findings.figures.extend([("stable_min_ms", quantile(0)?), ("stable_p95_ms", p95)]);
+    Some(format!(" Stable latency: median {median:.0} ms, p95 {p95:.0} ms, max {max:.0} ms."))
 }
 
 fn one<'h>(

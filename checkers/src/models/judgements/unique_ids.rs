@@ -54,6 +54,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     findings.figure("attempted", history.operations.len());
     findings.figure("acknowledged", acknowledged);
     findings.figure("duplicates", duplicates);
+    findings.coverage.push(("ids compared", acknowledged, acknowledged + without));
     findings.fine = format!("{}, each once.", words::count(acknowledged, "id"));
     Ok(findings)
 }

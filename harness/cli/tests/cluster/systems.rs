@@ -91,9 +91,11 @@ fn maelstrom_s_command_line_works_for_all_its_workloads() {
     let out = tempfile::tempdir().unwrap();
     let test = |workload: &str, node: &str, alone: &[&str]| {
         let out = out.path().to_str().unwrap();
-        let args = ["maelstrom", "test", "-w", workload, "--bin", "python3", "--node-count", "3", "--out", out];
+        // Each final read of seq-kv may be fresh by chance, but not twelve of them.
+        let nodes = if alone == ["hasty"] { "12" } else { "3" };
+        let args = ["maelstrom", "test", "-w", workload, "--bin", "python3", "--node-count", nodes, "--out", out];
         let mut command = duress(&args);
-        command.args(["--time-limit", "2", "--rate", "60", "--set", "target.settle=2s"]);
+        command.args(["--time-limit", "2", "--rate", "60", "--final-wait", "1"]);
         // Nodes run in directories of their own.
         command.arg("--").arg(root().join("examples/maelstrom").join(node)).arg(workload).args(alone);
         finish(command, Duration::from_secs(60))

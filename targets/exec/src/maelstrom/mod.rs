@@ -1,25 +1,30 @@
-//! Nodes that were written for Maelstrom (<https://github.com/jepsen-io/maelstrom>): programs that speak JSON
-//! on standard input and output, in any language, unchanged.
+//! Runs nodes written for Maelstrom (<https://github.com/jepsen-io/maelstrom>), unchanged: programs in any language
+//! that exchange JSON messages on standard input and output.
 //!
-//! A node is the user's program; its attendant is a [`relay`] that carries messages between the program's
-//! pipes and the other hosts, over the network that faults hit. [`client`] asks the nodes, and the first
-//! client host has the [`services`] that nodes may use.
+//! Each node has a [`relay`] on its host, which carries messages between the program's pipes and the other hosts,
+//! over the network that faults affect. A [`client`] host sends the workload, and the first one runs the [`services`].
 
 mod client;
+mod datagram;
+mod link;
+mod mailbox;
+mod message;
 mod relay;
+mod rpc;
+mod schema;
 mod services;
-mod words;
+mod topology;
 
 use std::fs;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_history::Host;
 use duress_kit::{AsPrograms, Hosts, Kit, Place, Program};
-use duress_plug::{Facts, Group, Opt, Opts, Problem, Target};
+use duress_plug::{Facts, Group, Opt, Opts, Problem, Target, Value};
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
@@ -27,14 +32,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::fill::Around;
 use crate::plan::anywhere;
-use words::Serves;
+use mailbox::Latency;
+use rpc::Serves;
 
-/// Where relays listen.
+/// The TCP port on which relays accept clients.
 const PORT: u16 = 7600;
-/// Where the services listen.
-const SERVICES_PORT: u16 = 7601;
 
-/// Any node of that kind.
+/// The `maelstrom` target.
 pub(crate) struct Maelstrom;
 
 static OPTIONS: &[Opt] = &[
@@ -48,8 +52,8 @@ static OPTIONS: &[Opt] = &[
             ("lin-kv", "for the workload `register`"),
             ("echo", "for the workload `echo`"),
             ("unique-ids", "for the workload `unique-ids`"),
-            ("broadcast", "for the workload `set`"),
-            ("g-set", "for the workload `set`"),
+            ("broadcast", "for the workloads `broadcast` and `set`"),
+            ("g-set", "for the workloads `broadcast` and `set`"),
             ("g-counter", "for the workload `pn-counter` with `negative: false`"),
             ("pn-counter", "for the workload `pn-counter`"),
             ("kafka", "for the workload `kafka`"),
@@ -70,107 +74,92 @@ static OPTIONS: &[Opt] = &[
         ],
         "Which neighbours a node is told of, for `broadcast`.",
     ),
-    Opt::millis("latency", 0..=60_000, 0, "How long a message from one node to another takes."),
+    Opt::millis("latency", 0..=60_000, 0, "The mean latency of messages between nodes, and to and from services."),
     Opt::choice(
         "latency_dist",
         &[
-            ("constant", "always as long"),
-            ("uniform", "anything from nothing to twice as long"),
-            ("exponential", "mostly less, and now and then much more"),
+            ("constant", "always the mean"),
+            ("uniform", "from zero to twice the mean"),
+            ("exponential", "mostly less than the mean, with a long tail"),
         ],
-        "How that varies. What takes less overtakes what takes more.",
+        "The distribution of latencies. Faster messages overtake slower ones.",
     ),
-    Opt::millis(
-        "timeout",
-        10..=600_000,
-        1_000,
-        "How long a client waits before nobody knows what became of its operation.",
+    Opt::millis("timeout", 10..=600_000, 1_000, "How long a client waits before its operation is indeterminate."),
+    Opt::millis("settle", 0..=600_000, 10_000, "The wait between the last heal and the final reads.").or(
+        "10s for broadcast, sets, counters and kafka; otherwise 5s",
+        |draft| {
+            let serves = Serves::named(draft.choice("serves").unwrap_or_default());
+            Value::Duration(Duration::from_secs(if serves.has_final_reads() { 10 } else { 5 }))
+        },
     ),
-    Opt::millis(
-        "settle",
-        0..=600_000,
-        5_000,
-        "How long after the last fault nodes have to tell each other everything.",
+    Opt::words("names", "The node ids that `init` announces, one for each node; n0, n1, … if empty."),
+    Opt::flag(
+        "strict",
+        false,
+        "Whether to be as strict as Maelstrom: messages may have no extra fields, and each kind of operation must succeed at least once.",
     ),
+    Opt::number(
+        "availability",
+        0.0..=1.0,
+        1.0,
+        "The fraction of operations that must succeed, from 0 to 1. Not checked if empty.",
+    )
+    .unset(),
+    Opt::flag("log_send", false, "Whether to write the messages that a node sends to its messages.log."),
+    Opt::flag("log_recv", false, "Whether to write the messages that a node receives to its messages.log."),
 ];
 
-/// Names as these nodes know them: they count from zero.
-fn names(count: usize) -> Vec<String> {
-    (0..count).map(|node| format!("n{node}")).collect()
-}
-
-/// What a relay needs to know.
+/// The configuration of one node's relay.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Relay {
-    nodes: Vec<Ipv4Addr>,
+struct RelayConfig {
+    /// The Maelstrom ids of all nodes.
+    names: Vec<String>,
+    /// The addresses of the nodes, then those of the client hosts.
+    hosts: Vec<Ipv4Addr>,
+    /// This node's index in `names` and `hosts`.
     node: usize,
-    /// Who has the services.
-    services: Option<Ipv4Addr>,
-    /// Where the program's pipes are.
-    pipes: String,
-    /// Its neighbours, if it is told of any.
+    /// This node's name in the history.
+    host: Host,
+    /// Holds the node's log and its `pipes` directory.
+    directory: PathBuf,
+    /// The neighbours of each node, for `broadcast`.
     topology: Option<Vec<Vec<usize>>>,
     latency: Latency,
+    strict: bool,
+    log_send: bool,
+    log_recv: bool,
 }
 
-/// How long messages between nodes take.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Latency {
-    mean: Duration,
-    spread: Spread,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-enum Spread {
-    Constant,
-    Uniform,
-    Exponential,
-}
-
-impl Latency {
-    fn of(options: &Opts) -> Latency {
-        let spread = match options.choice("latency_dist") {
-            "uniform" => Spread::Uniform,
-            "exponential" => Spread::Exponential,
-            _ => Spread::Constant,
-        };
-        Latency { mean: options.duration("latency"), spread }
-    }
-
-    /// That of a message for which `drawn`, from 0 to 1, was drawn.
-    fn at(self, drawn: f64) -> Duration {
-        self.mean.mul_f64(match self.spread {
-            Spread::Constant => 1.0,
-            Spread::Uniform => 2.0 * drawn,
-            // The inverse of its distribution, but for one message in a million.
-            Spread::Exponential => -(1.0 - drawn).max(1e-6).ln(),
-        })
-    }
-}
-
-/// What a client host needs to know.
+/// The configuration of every client host. `names` and `hosts` are those of [`RelayConfig`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Clients {
-    nodes: Vec<Ipv4Addr>,
-    services: Option<Ipv4Addr>,
+struct ClientConfig {
+    names: Vec<String>,
+    hosts: Vec<Ipv4Addr>,
     serves: Serves,
     timeout: Duration,
+    latency: Latency,
+    strict: bool,
 }
 
-/// Who is whose neighbour.
-fn topology(kind: &str, count: usize) -> Vec<Vec<usize>> {
-    let width = (1..).find(|width| width * width >= count).unwrap_or(1);
-    let below = |a: usize, b: usize, each: usize| a.max(b) > 0 && (a.max(b) - 1) / each == a.min(b);
-    let near = |a: usize, b: usize| match kind {
-        _ if a == b => false,
-        "tree2" => below(a, b, 2),
-        "tree3" => below(a, b, 3),
-        "tree4" => below(a, b, 4),
-        "total" => a != b,
-        "line" => a.abs_diff(b) == 1,
-        _ => (a / width).abs_diff(b / width) + (a % width).abs_diff(b % width) == 1,
-    };
-    (0..count).map(|a| (0..count).filter(|b| near(a, *b)).collect()).collect()
+/// The Maelstrom ids of the nodes.
+fn names(options: &Opts) -> Result<Vec<String>, Problem> {
+    let (given, count) = (options.words("names"), options.integer("nodes") as usize);
+    if given.is_empty() {
+        return Ok((0..count).map(|node| format!("n{node}")).collect());
+    }
+    if given.len() != count {
+        return Err(Problem::new(&["names"], format!("target.names has {} ids for {count} nodes", given.len())));
+    }
+    for (at, name) in given.iter().enumerate() {
+        let problem = match name.as_str() {
+            "" => "is empty",
+            name if message::is_client(name) || services::is_service(name) => "belongs to a client or a service",
+            _ if given[..at].contains(name) => "is used twice",
+            _ => continue,
+        };
+        return Err(Problem::new(&["names"], format!("the node id {name:?} {problem}")));
+    }
+    Ok(given.iter().map(ToString::to_string).collect())
 }
 
 fn command(options: &Opts, around: &Around<'_>) -> Result<Vec<String>, Problem> {
@@ -191,7 +180,7 @@ impl Target for Maelstrom {
     }
 
     fn about(&self) -> &'static str {
-        "any node written for Maelstrom, on real hosts and under every fault (docs/clients.md)"
+        "any node written for Maelstrom, on real hosts and under every fault (docs/maelstrom.md)"
     }
 
     fn family(&self) -> &'static str {
@@ -207,6 +196,7 @@ impl Target for Maelstrom {
         let groups = vec![Group::servers(count as u16)];
         let nodes = anywhere(&groups);
         command(options, &Around { nodes: &nodes, node: 0, here: options.text("here"), port: None, own: None })?;
+        names(options)?;
         let serves = Serves::named(options.choice("serves"));
         Ok(Facts {
             groups,
@@ -229,27 +219,32 @@ impl Kit for Maelstrom {
     }
 }
 
-fn addresses(nodes: &[(Host, Ipv4Addr)]) -> Vec<Ipv4Addr> {
-    nodes.iter().map(|(_, address)| *address).collect()
+fn addresses(hosts: &Hosts<'_>) -> Vec<Ipv4Addr> {
+    hosts.nodes.iter().map(|(_, address)| address).chain(hosts.clients).copied().collect()
 }
 
 impl AsPrograms for Maelstrom {
-    /// A shell gives the program its pipes, and becomes it.
+    /// A shell connects the pipes and then executes the program.
     fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
-        let Hosts { nodes, clients } = place.hosts;
+        let nodes = place.hosts.nodes;
         let around = Around { nodes, node: place.node, here: options.text("here"), port: None, own: None };
         let command = command(options, &around).map_err(|problem| problem.message)?;
-        let pipes = place.data.parent().unwrap_or(place.data).join("pipes");
+        let directory = place.data.parent().unwrap_or(place.data);
+        let pipes = directory.join("pipes");
         make_pipes(&pipes).map_err(|e| format!("can't make pipes in {}: {e}", pipes.display()))?;
         let pipes = pipes.to_string_lossy().into_owned();
-        let relay = Relay {
-            nodes: addresses(nodes),
+        let relay = RelayConfig {
+            names: names(options).map_err(|problem| problem.message)?,
+            hosts: addresses(&place.hosts),
             node: place.node,
-            services: clients.first().copied(),
-            pipes: pipes.clone(),
+            host: nodes[place.node].0.clone(),
+            directory: directory.to_path_buf(),
             topology: (options.choice("serves") == "broadcast")
-                .then(|| topology(options.choice("topology"), nodes.len())),
+                .then(|| topology::neighbours(options.choice("topology"), nodes.len())),
             latency: Latency::of(options),
+            strict: options.flag("strict"),
+            log_send: options.flag("log_send"),
+            log_recv: options.flag("log_recv"),
         };
         let shell = ["-c", r#"exec "$@" <"$0/in" >"$0/out""#, &pipes];
         Ok(Program {
@@ -265,11 +260,13 @@ impl AsPrograms for Maelstrom {
     }
 
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
-        let clients = Clients {
-            nodes: addresses(hosts.nodes),
-            services: hosts.clients.first().copied(),
+        let clients = ClientConfig {
+            names: names(options).map_err(|problem| problem.message)?,
+            hosts: addresses(hosts),
             serves: Serves::named(options.choice("serves")),
             timeout: options.duration("timeout"),
+            latency: Latency::of(options),
+            strict: options.flag("strict"),
         };
         serde_json::to_value(clients).map_err(|e| e.to_string())
     }
@@ -289,7 +286,7 @@ impl AsPrograms for Maelstrom {
     }
 }
 
-/// Pipes of a new life: nothing of an earlier one is in them.
+/// Creates fresh pipes, so that a restarted node reads nothing that was meant for its predecessor.
 fn make_pipes(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     for name in ["in", "out"] {
@@ -300,18 +297,4 @@ fn make_pipes(folder: &Path) -> io::Result<()> {
         mkfifo(&path, Mode::S_IRUSR | Mode::S_IWUSR)?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn neighbours_are_mutual() {
-        assert_eq!(topology("line", 3), [vec![1], vec![0, 2], vec![1]]);
-        assert_eq!(topology("total", 3), [vec![1, 2], vec![0, 2], vec![0, 1]]);
-        assert_eq!(topology("grid", 5), [vec![1, 3], vec![0, 2, 4], vec![1], vec![0, 4], vec![1, 3]]);
-        assert_eq!(topology("tree2", 4), [vec![1, 2], vec![0, 3], vec![0], vec![1]]);
-        assert_eq!(topology("grid", 1), [vec![0usize; 0]]);
-    }
 }

@@ -1,178 +1,160 @@
-//! The services that nodes may use, each as weak as it is there: a node that relies on more is found out.
+//! Maelstrom's services, each as weak as the original, so that a node that relies on more is caught.
 //!
-//! - `lin-kv`: a linearizable store of keys.
-//! - `seq-kv`: sequentially consistent. Whoever changes nothing may see the store as it was, though never as it was
-//!   before what he has seen; a change is made to the newest state.
-//! - `lww-kv`: several stores that tell each other now and then. Each operation is served by any of them, and of two
-//!   values the one with the later Lamport time stays.
-//! - `lin-tso`: numbers, each greater than all before.
+//! - `lin-kv` is a linearizable key-value store.
+//! - `seq-kv` is sequentially consistent. A request that changes nothing runs on a random state between the last one
+//!   that its sender saw and the newest. Any other request runs on the newest state.
+//! - `lww-kv` has two replicas, and a random one serves each request. Replicas merge at random; the higher Lamport
+//!   timestamp wins.
+//! - `lin-tso` returns increasing integers, from 0.
 
-use std::collections::{HashMap, VecDeque};
-use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 
 use duress_seed::Seed;
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
 
-use super::SERVICES_PORT;
-use super::words::Message;
+use super::link::Link;
+use super::mailbox::Mailbox;
+use super::message::Message;
 
-/// How many earlier states `seq-kv` may show.
-const REMEMBERED: u64 = 32;
-/// How many stores `lww-kv` is.
-const REPLICAS: usize = 5;
+/// How many states `seq-kv` keeps, including the newest.
+const STATES: u64 = 32;
 
-/// What the services know.
-#[derive(Debug, Default)]
-pub(super) struct Services {
-    linearizable: HashMap<String, Json>,
-    sequential: Sequential,
-    last_write_wins: [LastWriteWins; REPLICAS],
-    time: u64,
-    /// How much was asked so far, by which is drawn what a weak service shows.
-    asked: u64,
+pub(super) fn is_service(name: &str) -> bool {
+    matches!(name, "lin-kv" | "seq-kv" | "lww-kv" | "lin-tso")
 }
 
-/// A store that knows what it was.
+/// Answers `requests` forever. `links` leads to the nodes, by name.
+pub(super) async fn serve(requests: Arc<Mailbox>, links: HashMap<String, Link>) {
+    let mut services = Services::default();
+    loop {
+        let Ok(request) = Message::parse(&requests.pop().await) else { continue };
+        let reply = request.reply(services.handle(&request));
+        if let Some(link) = links.get(&reply.dest) {
+            link.send(reply.line());
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Services {
+    linearizable: HashMap<Json, Json>,
+    sequential: Sequential,
+    replicas: [Replica; 2],
+    timestamp: u64,
+    /// Counts requests, and keys their random choices.
+    requests: u64,
+}
+
 #[derive(Debug, Default)]
 struct Sequential {
-    /// The values of each key, each with the state in which it came.
-    values: HashMap<String, VecDeque<(u64, Json)>>,
-    /// The number of the newest state.
+    /// The versions of each key, oldest first, each with the number of the state that introduced it.
+    versions: HashMap<Json, VecDeque<(u64, Json)>>,
     newest: u64,
-    /// The last state that each client has seen.
+    /// The last state that each node saw.
     seen: HashMap<String, u64>,
 }
 
-/// One of several stores.
-#[derive(Clone, Debug, Default)]
-struct LastWriteWins {
+#[derive(Debug, Default)]
+struct Replica {
     clock: u64,
-    values: HashMap<String, (u64, Json)>,
-}
-
-/// Whether a message is for a service.
-pub(super) fn is_service(name: &str) -> bool {
-    matches!(name, "lin-kv" | "seq-kv" | "lww-kv" | "lin-tso")
+    /// Values with their timestamps. The replica's index breaks ties.
+    values: HashMap<Json, ((u64, usize), Json)>,
+    /// Keys written since the last merge into the other replica.
+    unmerged: HashSet<Json>,
 }
 
 fn error(code: u32, text: &str) -> Json {
     json!({"type": "error", "code": code, "text": text})
 }
 
-/// What a store answers that holds this value, and what it holds then if that is changed.
-fn step(held: Option<&Json>, body: &Json) -> (Json, Option<Json>) {
-    match (body["type"].as_str().unwrap_or_default(), held) {
+/// Applies a request to a key that holds `current`. Returns the reply, and the value to store if there is one.
+fn apply(current: Option<&Json>, body: &Json, may_create: bool) -> (Json, Option<Json>) {
+    let creates = may_create && !matches!(body["create_if_not_exists"], Json::Null | Json::Bool(false));
+    match (body["type"].as_str().unwrap_or_default(), current) {
         ("read", Some(value)) => (json!({"type": "read_ok", "value": value}), None),
         ("write", _) => (json!({"type": "write_ok"}), Some(body["value"].clone())),
-        ("cas", None) if body["create_if_not_exists"] != true => (error(20, "there is no such key"), None),
-        ("cas", Some(value)) if *value != body["from"] => (error(22, "it holds another value"), None),
-        ("cas", _) => (json!({"type": "cas_ok"}), Some(body["to"].clone())),
-        ("read", None) => (error(20, "there is no such key"), None),
-        _ => (error(10, "it has `read`, `write` and `cas`"), None),
+        ("cas", Some(value)) if *value != body["from"] => {
+            (error(22, &format!("current value {value} is not {}", body["from"])), None)
+        }
+        ("cas", _) if current.is_some() || creates => (json!({"type": "cas_ok"}), Some(body["to"].clone())),
+        ("read" | "cas", _) => (error(20, "key does not exist"), None),
+        _ => (error(10, "this service supports only read, write and cas"), None),
     }
 }
 
 impl Services {
-    fn answer(&mut self, message: &Message) -> Json {
-        let body = &message.body;
-        // A key is any JSON value.
-        let key = body["key"].to_string();
-        self.asked += 1;
-        let draw = |what: u64, below: u64| Seed(0).decide(&[self.asked, what]).below(below);
-        match message.dest.as_str() {
-            "lin-tso" if body["type"] != "ts" => error(10, "it has only `ts`"),
+    fn handle(&mut self, Message { src, dest, body }: &Message) -> Json {
+        self.requests += 1;
+        let number = self.requests;
+        let random = |choice: u64, below: u64| Seed(0).decide(&[number, choice]).below(below);
+        match dest.as_str() {
+            "lin-tso" if body["type"] != "ts" => error(10, "this service supports only ts"),
             "lin-tso" => {
-                self.time += 1;
-                json!({"type": "ts_ok", "ts": self.time - 1})
+                self.timestamp += 1;
+                json!({"type": "ts_ok", "ts": self.timestamp - 1})
             }
-            "seq-kv" => self.sequential.answer(&message.src, key, body, |below| draw(0, below)),
+            "seq-kv" => self.sequential.handle(src, body, |below| random(0, below)),
             "lww-kv" => {
-                let [from, to, one] = [1, 2, 3].map(|what| draw(what, REPLICAS as u64) as usize);
-                let told = self.last_write_wins[from].clone();
-                self.last_write_wins[to].hear(told);
-                self.last_write_wins[one].answer(key, body)
+                let [from, to, serving] = [1, 2, 3].map(|choice| random(choice, 2) as usize);
+                if let Ok([from, to]) = self.replicas.get_disjoint_mut([from, to]) {
+                    from.merge_into(to);
+                }
+                self.replicas[serving].handle(serving, body)
             }
             _ => {
-                let (answer, new) = step(self.linearizable.get(&key), body);
-                if let Some(new) = new {
-                    self.linearizable.insert(key, new);
-                }
-                answer
+                let (reply, written) = apply(self.linearizable.get(&body["key"]), body, true);
+                self.linearizable.extend(written.map(|value| (body["key"].clone(), value)));
+                reply
             }
         }
     }
 }
 
 impl Sequential {
-    /// `draw` gives a number below another one.
-    fn answer(&mut self, client: &str, key: String, body: &Json, draw: impl Fn(u64) -> u64) -> Json {
-        let seen = self.seen.get(client).copied().unwrap_or(0).max(self.newest.saturating_sub(REMEMBERED));
-        // The newest state is shown to nobody who needn't see it: nothing promises that it ever is.
-        let shown = if seen < self.newest { seen + draw(self.newest - seen) } else { seen };
-        let values = self.values.entry(key).or_default();
-        let at = |state: u64| values.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value);
-        let (answer, new) = step(at(shown), body);
-        if new.is_none() {
-            self.seen.insert(client.to_owned(), shown);
-            return answer;
+    /// `random(n)` returns a number below `n`.
+    fn handle(&mut self, node: &str, body: &Json, random: impl Fn(u64) -> u64) -> Json {
+        let oldest = self.seen.get(node).copied().unwrap_or(0).max(self.newest.saturating_sub(STATES - 1));
+        let state = oldest + random(self.newest - oldest + 1);
+        let versions = self.versions.entry(body["key"].clone()).or_default();
+        let value_in = |state: u64| versions.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value);
+        let (reply, written) = apply(value_in(state), body, true);
+        // Writing the value that a key already has changes nothing, so it is no barrier against stale reads.
+        if written.is_none() || written.as_ref() == value_in(state) {
+            self.seen.insert(node.to_owned(), state);
+            return reply;
         }
-        let (answer, new) = step(at(self.newest), body);
-        if let Some(new) = new {
-            self.newest += 1;
-            values.push_back((self.newest, new));
-            // The last value before what is remembered is that of then.
-            while values.get(1).is_some_and(|(since, _)| since + REMEMBERED <= self.newest) {
-                values.pop_front();
-            }
+        let (reply, written) = apply(value_in(self.newest), body, true);
+        self.newest += 1;
+        versions.extend(written.map(|value| (self.newest, value)));
+        while versions.get(1).is_some_and(|(since, _)| since + STATES <= self.newest) {
+            versions.pop_front();
         }
-        self.seen.insert(client.to_owned(), self.newest);
-        answer
+        self.seen.insert(node.to_owned(), self.newest);
+        reply
     }
 }
 
-impl LastWriteWins {
-    fn answer(&mut self, key: String, body: &Json) -> Json {
-        let (answer, new) = step(self.values.get(&key).map(|(_, value)| value), body);
-        if let Some(new) = new {
+impl Replica {
+    fn handle(&mut self, index: usize, body: &Json) -> Json {
+        let key = &body["key"];
+        // Maelstrom's lww-kv ignores `create_if_not_exists`.
+        let (reply, written) = apply(self.values.get(key).map(|(_, value)| value), body, false);
+        if let Some(value) = written {
             self.clock += 1;
-            self.values.insert(key, (self.clock, new));
+            self.values.insert(key.clone(), ((self.clock, index), value));
+            self.unmerged.insert(key.clone());
         }
-        answer
+        reply
     }
 
-    fn hear(&mut self, other: LastWriteWins) {
-        self.clock = self.clock.max(other.clock);
-        for (key, (time, value)) in other.values {
-            let mine = self.values.entry(key).or_insert((0, Json::Null));
-            // Of the same time any will do, as long as all choose the same.
-            if (time, value.to_string()) > (mine.0, mine.1.to_string()) {
-                *mine = (time, value);
+    fn merge_into(&mut self, other: &mut Replica) {
+        other.clock = other.clock.max(self.clock);
+        for key in self.unmerged.drain() {
+            let ours = &self.values[&key];
+            if other.values.get(&key).is_none_or(|theirs| theirs.0 < ours.0) {
+                other.values.insert(key, ours.clone());
             }
-        }
-    }
-}
-
-/// Serves nodes at this address, if it is this host's.
-pub(super) async fn serve(address: Ipv4Addr) {
-    let Ok(listener) = TcpListener::bind((address, SERVICES_PORT)).await else { return };
-    let services = Arc::new(Mutex::new(Services::default()));
-    while let Ok((stream, _)) = listener.accept().await {
-        tokio::spawn(answer(services.clone(), stream));
-    }
-}
-
-async fn answer(services: Arc<Mutex<Services>>, stream: TcpStream) {
-    let _ = stream.set_nodelay(true);
-    let (reading, mut writing) = stream.into_split();
-    let mut lines = BufReader::new(reading).lines();
-    while let Ok(Some(line)) = lines.next_line().await {
-        let Ok(message) = serde_json::from_str::<Message>(&line) else { continue };
-        let body = services.lock().unwrap_or_else(PoisonError::into_inner).answer(&message);
-        if writing.write_all(message.reply(body).line().as_bytes()).await.is_err() {
-            return;
         }
     }
 }
@@ -181,59 +163,82 @@ async fn answer(services: Arc<Mutex<Services>>, stream: TcpStream) {
 mod tests {
     use super::*;
 
-    fn ask(services: &mut Services, client: &str, dest: &str, body: Json) -> Json {
-        services.answer(&Message { src: client.into(), dest: dest.into(), body })
+    fn call(services: &mut Services, node: &str, service: &str, body: Json) -> Json {
+        services.handle(&Message { src: node.into(), dest: service.into(), body })
+    }
+
+    fn write(services: &mut Services, node: &str, service: &str, key: u64, value: u64) {
+        let reply = call(services, node, service, json!({"type": "write", "key": key, "value": value}));
+        assert_eq!(reply["type"], "write_ok");
+    }
+
+    fn read(services: &mut Services, node: &str, service: &str, key: u64) -> Option<u64> {
+        call(services, node, service, json!({"type": "read", "key": key}))["value"].as_u64()
     }
 
     #[test]
-    fn services_keep_their_words() {
+    fn replies_have_maelstroms_types_and_codes() {
         let mut services = Services::default();
-        for (dest, body, wanted) in [
-            ("lin-kv", json!({"type": "read", "key": 1}), "error"),
-            ("lin-kv", json!({"type": "cas", "key": 1, "from": 0, "to": 1}), "error"),
-            ("lin-kv", json!({"type": "cas", "key": 1, "from": 0, "to": 1, "create_if_not_exists": true}), "cas_ok"),
-            ("lin-kv", json!({"type": "cas", "key": 1, "from": 0, "to": 2}), "error"),
-            ("lin-kv", json!({"type": "cas", "key": 1, "from": 1, "to": 2}), "cas_ok"),
-            ("seq-kv", json!({"type": "read", "key": 1}), "error"),
-            ("lin-tso", json!({"type": "ts"}), "ts_ok"),
+        let create = json!({"type": "cas", "key": 1, "from": 0, "to": 1, "create_if_not_exists": true});
+        for (service, body, field, expected) in [
+            ("lin-kv", json!({"type": "read", "key": 1}), "code", json!(20)),
+            ("lin-kv", json!({"type": "cas", "key": 1, "from": 0, "to": 1}), "code", json!(20)),
+            ("lin-kv", create.clone(), "type", json!("cas_ok")),
+            ("lin-kv", create.clone(), "code", json!(22)),
+            ("lin-kv", json!({"type": "cas", "key": 1, "from": 1, "to": 2}), "type", json!("cas_ok")),
+            ("lin-kv", json!({"type": "read", "key": "1"}), "code", json!(20)),
+            ("seq-kv", json!({"type": "read", "key": 1}), "code", json!(20)),
+            ("lww-kv", create, "code", json!(20)),
+            ("lin-tso", json!({"type": "ts"}), "ts", json!(0)),
+            ("lin-tso", json!({"type": "ts"}), "ts", json!(1)),
         ] {
-            assert_eq!(ask(&mut services, "n0", dest, body.clone())["type"], wanted, "{body}");
+            assert_eq!(call(&mut services, "n0", service, body.clone())[field], expected, "{service} {body}");
         }
-        assert_eq!(ask(&mut services, "n0", "lin-tso", json!({"type": "ts"}))["ts"], 1);
     }
 
-    /// Who changes nothing goes through the states in their order, and lags behind; who changes something knows all.
     #[test]
-    fn a_sequential_store_is_stale_and_never_goes_back() {
+    fn seq_kv_reads_are_stale_monotonic_and_converge() {
         let mut services = Services::default();
         let (mut last, mut stale) = (0, 0);
-        for number in 1..=200 {
-            let written = ask(&mut services, "n0", "seq-kv", json!({"type": "write", "key": "x", "value": number}));
-            assert_eq!(written["type"], "write_ok");
-            let read = |services: &mut Services, who| {
-                ask(services, who, "seq-kv", json!({"type": "read", "key": "x"}))["value"].as_u64().unwrap_or(0)
-            };
-            assert_eq!(read(&mut services, "n0"), number, "one's own writes are seen");
-            let seen = read(&mut services, "n1");
-            assert!(seen >= last && seen + REMEMBERED >= number && seen <= number, "{last}, then {seen} of {number}");
-            stale += u32::from(seen < number);
+        for value in 1..=200 {
+            write(&mut services, "n0", "seq-kv", 1, value);
+            assert_eq!(read(&mut services, "n0", "seq-kv", 1), Some(value));
+            let seen = read(&mut services, "n1", "seq-kv", 1).unwrap_or(0);
+            assert!((last..=value).contains(&seen), "{last}, then {seen} of {value}");
+            stale += u32::from(seen < value);
             last = seen;
         }
-        assert!(stale > 100, "{stale}");
-        assert!(services.sequential.values["\"x\""].len() <= REMEMBERED as usize + 1);
+        assert!(stale > 50, "{stale}");
+        assert!((0..30).any(|_| read(&mut services, "n2", "seq-kv", 1) == Some(200)));
+        assert!(services.sequential.versions[&json!(1)].len() <= STATES as usize + 1);
     }
 
-    /// What was written is not there for everybody at once, and is at last; an earlier value never comes back for good.
     #[test]
-    fn the_last_write_wins_in_the_end() {
-        let mut services = Services::default();
-        let read = |services: &mut Services| {
-            ask(services, "n0", "lww-kv", json!({"type": "read", "key": "x"}))["value"].as_u64()
+    fn only_a_write_that_changes_seq_kv_is_a_barrier() {
+        let stale_reads = |barrier_value: fn(u64) -> u64| {
+            let mut services = Services::default();
+            let is_stale = |round: &u64| {
+                write(&mut services, "n0", "seq-kv", 1, *round);
+                write(&mut services, "n1", "seq-kv", 2, barrier_value(*round));
+                read(&mut services, "n1", "seq-kv", 1) != Some(*round)
+            };
+            (1..=100).filter(is_stale).count()
         };
-        ask(&mut services, "n0", "lww-kv", json!({"type": "write", "key": "x", "value": 1}));
-        let first: Vec<Option<u64>> = (0..20).map(|_| read(&mut services)).collect();
-        assert!(first.contains(&None) && first.contains(&Some(1)), "{first:?}");
-        let all: Vec<Option<u64>> = (0..300).map(|_| read(&mut services)).collect();
-        assert!(all[200..].iter().all(|seen| *seen == Some(1)), "{all:?}");
+        assert_eq!(stale_reads(|round| round), 0);
+        assert!(stale_reads(|_| 7) > 0);
+    }
+
+    #[test]
+    fn lww_kv_is_stale_and_converges() {
+        let mut services = Services::default();
+        let mut stale = 0;
+        for key in 0..50 {
+            write(&mut services, "n0", "lww-kv", key, 1);
+            stale += u32::from(read(&mut services, "n0", "lww-kv", key).is_none());
+            write(&mut services, "n1", "lww-kv", key, 2);
+            let reads: Vec<_> = (0..100).map(|_| read(&mut services, "n0", "lww-kv", key)).collect();
+            assert!(reads[70..].iter().all(|seen| seen.is_some() && *seen == reads[99]), "{reads:?}");
+        }
+        assert!(stale > 5, "{stale}");
     }
 }
