@@ -76,7 +76,7 @@ fn all_processes_of_a_host_are_skewed_and_healed_and_keep_waking_up() {
     }
     let folder = tempfile::tempdir_in("/tmp").unwrap();
     let faults = "  root: false
-time: 5s
+time: 6s
 faults:
   - {at: 200ms, lasts: 1500ms, clock-jump: {who: n1, by: 2h, clocks: all}}
   - {at: 2s, lasts: 2s, clock-jump: {who: n1, by: -1h}}
@@ -111,7 +111,7 @@ fn a_node_shares_its_tmp_with_its_own_commands_only() {
     let commands = format!(
         r#"  prepare: [{{run: [sh, -c, "cd /tmp && mkdir {unrelated} && echo prepare $(hostname) >>{shared}"]}}]
   setup: [{{run: [sh, -c, "echo setup $(hostname) >>/tmp/{shared}"], on: each}}]
-time: 200ms
+time: 1s
 faults: none
 "#
     );

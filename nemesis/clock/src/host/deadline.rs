@@ -30,8 +30,6 @@ pub(super) fn lead(setting: &Setting, now: i64) -> i64 {
 /// A change that reduces the [`lead`] of the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepBack {
-    /// The true time of the change.
-    pub(super) at: i64,
     /// The lead before and after. Invariant: `from > to >= 0`.
     pub(super) from: i64,
     pub(super) to: i64,
@@ -54,7 +52,7 @@ impl Deadline {
     pub(super) fn new(clock: Clock, requested: i64, setting: &Setting, now: i64, missed: Option<StepBack>) -> Deadline {
         let mut deadline = Deadline { clock, requested, effective: requested, lead: lead(setting, now) };
         // Another thread may have computed it after the step. Then it is closer to the new time.
-        if let Some(step) = missed.filter(|step| requested.saturating_sub(step.at) > step.from.midpoint(step.to)) {
+        if let Some(step) = missed.filter(|step| requested.saturating_sub(now) > step.from.midpoint(step.to)) {
             deadline.lead = step.from;
             deadline.follow(step);
         }
@@ -144,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_heal_moves_only_deadlines_that_were_computed_ahead() {
-        let (healed, heal) = (Setting::default(), StepBack { at: NOW, from: HOUR, to: 0 });
+        let (healed, heal) = (Setting::default(), StepBack { from: HOUR, to: 0 });
         let (mut during, mut before) =
             (wall(NOW + HOUR + SECOND, &ahead(HOUR), None), wall(NOW + 2 * HOUR, &healed, None));
         during.follow(heal);
@@ -155,6 +153,13 @@ mod tests {
         assert_eq!(during.expiry(&healed, NOW), NOW + SECOND, "a later fault does not move it again");
         assert_eq!(wall(NOW + HOUR + SECOND, &healed, Some(heal)).expiry(&healed, NOW), NOW + SECOND);
         assert_eq!(wall(NOW + SECOND, &healed, Some(heal)).expiry(&healed, NOW), NOW + SECOND);
+    }
+
+    #[test]
+    fn a_deadline_from_another_thread_is_not_moved_long_after_the_heal() {
+        let (healed, heal, later) = (Setting::default(), StepBack { from: 10 * SECOND, to: 0 }, NOW + HOUR);
+        let deadline = Deadline::new(Clock::Realtime, later + SECOND, &healed, later, Some(heal));
+        assert_eq!(deadline.expiry(&healed, later), later + SECOND);
     }
 
     #[test]

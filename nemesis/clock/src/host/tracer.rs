@@ -82,7 +82,7 @@ impl Tracer {
                 settings[index] = patch::changed(settings[index], *clock, *change, now[index]);
             }
             let [from, to] = [before[wall], settings[wall]].map(|setting| lead(&setting, now[wall]));
-            step = (from > to).then_some(StepBack { at: now[wall], from, to });
+            step = (from > to).then_some(StepBack { from, to });
             changed = before != *settings;
         });
         if changed {
