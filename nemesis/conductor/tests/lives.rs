@@ -266,6 +266,7 @@ fn a_fault_that_was_due_and_never_looked_at_is_on_record() {
 #[test]
 fn slow_verification_does_not_postpone_the_heal() {
     let mut conductor = World::quiet(Vec::new(), 1).conductor;
+    conductor.begin(0);
     let sight = Sight { nodes: vec![NodeSight { runs: true, leads: None }; 5], holder: None };
     for (number, verified, healed) in [(1, 150, 400), (2, 900, 900)] {
         conductor.add(number, Fault::pause(Selector::One), Duration::from_nanos(300), 0);

@@ -312,6 +312,10 @@ impl Volume {
         }
         if self.unsynced > MAX_UNSYNCED {
             self.write_back()?;
+            // On ext4 the new lengths can't become durable before earlier metadata does.
+            if self.model == Model::Ext4 && self.conditions.syncs == Syncs::Work {
+                self.commit()?;
+            }
         }
         if sync { self.sync_file(inode, handle) } else { Ok(()) }
     }

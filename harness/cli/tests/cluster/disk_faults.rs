@@ -179,7 +179,7 @@ faults:
 }
 
 #[test]
-fn a_partition_shorter_than_its_probes_is_verified_by_the_link_counters() {
+fn a_partition_shorter_than_its_probes_is_still_proven() {
     let _others = beside_others();
     if can_run() {
         let faults = "[{at: 100ms, lasts: 1ms, partition: halves}]";
