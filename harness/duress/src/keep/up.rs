@@ -228,7 +228,8 @@ fn record(directory: &RunDir) -> String {
 fn ending(results: &Results) -> ExitCode {
     let is_merely_idle = |report: &Report| match report.checker.as_str() {
         "stats" => report.class != Some(Class::Infrastructure),
-        "complete" | "faults-proven" | log_patterns::NAME => false,
+        "complete" | log_patterns::NAME => false,
+        "faults-proven" if report.figures.get("unproven").is_some_and(|faults| *faults > 0.0) => false,
         _ => {
             let examined_all = report.coverage().iter().all(Coverage::is_complete);
             report.class == Some(Class::Inconclusive) && examined_all && !report.gave_up() && !report.is_unfit()
@@ -380,11 +381,14 @@ mod tests {
             change(&mut report);
             report
         };
+        let mut unproven = unknown("faults-proven", Class::Inconclusive);
+        unproven.figure("unproven", 1.0);
         for (report, is_idle) in [
             (unknown("stats", Class::Unavailable), true),
             (unknown("linearizable", Class::Inconclusive), true),
             (unknown("linearizable", Class::Infrastructure), false),
-            (unknown("faults-proven", Class::Inconclusive), false),
+            (unknown("faults-proven", Class::Inconclusive), true),
+            (unproven, false),
             (unknown("complete", Class::Unavailable), false),
             (unknown("log-patterns", Class::Inconclusive), false),
             (with(|report| report.figure(Report::GIVEN_UP, 1.0)), false),
