@@ -43,7 +43,7 @@ faults:
 ";
 
 /// Whether these programs are there. Where CI is set they must be.
-fn has(programs: &[(&str, &str)]) -> bool {
+pub(super) fn has(programs: &[(&str, &str)]) -> bool {
     let there = |program: &str| {
         let looked = Command::new("sh").args(["-c", &format!("PATH=$PATH:/usr/sbin command -v {program}")]).output();
         looked.is_ok_and(|looked| looked.status.success())
@@ -102,12 +102,45 @@ fn holds(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     assert!(code == Some(0) && said.contains("5 faults proven and healed"), "{world}: {code:?} {said}");
 }
 
-/// Puts etcd into a folder with all that it needs to run there, as small images have it.
-fn etcd_alone(folder: &Path) {
-    let mut files = vec!["/usr/bin/etcd".to_owned()];
-    let needs = Command::new("ldd").arg("/usr/bin/etcd").output().unwrap();
+/// A Docker daemon that ends with its test.
+pub(super) struct Engine {
+    /// The value for `DOCKER_HOST`.
+    pub(super) socket: String,
+    _daemon: Server,
+}
+
+impl Engine {
+    /// Starts a daemon that keeps all of its state in `folder`, and waits until it answers.
+    pub(super) fn start(folder: &Path) -> Engine {
+        let socket = format!("unix://{}/socket", folder.display());
+        let path = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap());
+        let mut daemon = Command::new("dockerd");
+        daemon.args(["--iptables=false", "--ip6tables=false", "--bridge=none", "--host", &socket]).env("PATH", path);
+        for (option, name) in [("--data-root", "data"), ("--exec-root", "exec"), ("--pidfile", "pid")] {
+            daemon.arg(option).arg(folder.join(name));
+        }
+        let engine = Engine { socket, _daemon: server(&mut daemon, &folder.join("log")) };
+        eventually(Duration::from_secs(60), || engine.docker(&["version"]).0, |up| *up);
+        engine
+    }
+
+    /// Runs a `docker` command, and returns whether it succeeded and its output.
+    pub(super) fn docker(&self, args: &[&str]) -> (bool, String) {
+        let output = Command::new("docker").args(args).env("DOCKER_HOST", &self.socket).output().unwrap();
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    }
+}
+
+/// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.
+pub(super) fn minimal_root(folder: &Path, programs: &[&str]) {
+    let mut files: Vec<String> = programs.iter().map(|program| format!("/usr/bin/{program}")).collect();
+    let needs = Command::new("ldd").args(&files).output().unwrap();
     let needs = String::from_utf8_lossy(&needs.stdout).into_owned();
-    files.extend(needs.split_whitespace().filter(|word| word.starts_with('/')).map(str::to_owned));
+    files.extend(
+        needs.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':')).map(str::to_owned),
+    );
+    files.sort();
+    files.dedup();
     for file in files {
         let to = folder.join(&file[1..]);
         fs::create_dir_all(to.parent().unwrap()).unwrap();
@@ -123,24 +156,13 @@ fn containers_are_hosts_like_others() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let socket = format!("unix://{}/socket", folder.path().display());
-    let path = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap());
-    let mut engine = Command::new("dockerd");
-    engine.args(["--iptables=false", "--ip6tables=false", "--bridge=none", "--host", &socket]).env("PATH", path);
-    for (option, name) in [("--data-root", "data"), ("--exec-root", "exec"), ("--pidfile", "pid")] {
-        engine.arg(option).arg(folder.path().join(name));
-    }
-    let engine = server(&mut engine, &folder.path().join("log"));
-    let docker = |args: &[&str]| {
-        let output = Command::new("docker").args(args).env("DOCKER_HOST", &socket).output().unwrap();
-        (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
-    };
-    eventually(Duration::from_secs(60), || docker(&["version"]).0, |up| *up);
+    let engine = Engine::start(folder.path());
+    let (socket, docker) = (engine.socket.clone(), |args: &[&str]| engine.docker(args));
     holds("docker", &[("DOCKER_HOST", &socket)], &["--set", "hosts.memory_mb=256", "--set", "hosts.cpus=1.5"]);
 
     // A Compose file is taken as it is, and its image is built.
     let root = folder.path().join("root");
-    etcd_alone(&root);
+    minimal_root(&root, &["etcd"]);
     fs::write(root.join("Recipe"), "FROM scratch\nADD . /\nENV PATH=/usr/bin\n").unwrap();
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/compose");
     let scenario = folder.path().join("etcd.yaml");
@@ -213,7 +235,7 @@ fn virtual_machines_are_hosts_like_others() {
     // With a disk of the user's, on which the programs are that it runs.
     let folder = tempfile::tempdir().unwrap();
     let (root, disk) = (folder.path().join("root"), folder.path().join("disk"));
-    etcd_alone(&root);
+    minimal_root(&root, &["etcd"]);
     let made = Command::new("/sbin/mke2fs").args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&disk).arg("200M").status();
     assert!(made.unwrap().success());
     let out = folder.path().join("runs");
