@@ -83,6 +83,19 @@ fn secrets(yaml: &str) -> Vec<(String, String)> {
                         found.push((name.to_owned(), text.clone()));
                     }
                 }
+                // A Compose target holds its resolved project here, with `$` doubled.
+                serde_yaml::Value::String(text)
+                    if name == "file" && duress_scenario::nested_too_deep(text).is_none() =>
+                {
+                    let project: serde_yaml::Value = serde_yaml::from_str(text).unwrap_or_default();
+                    let mut inner = Vec::new();
+                    look(&project["services"], false, &mut inner);
+                    for (name, secret) in project["secrets"].as_mapping().into_iter().flatten() {
+                        inner.extend(name.as_str().zip(secret["content"].as_str()).map(|(n, v)| (n.into(), v.into())));
+                    }
+                    found.extend(inner.iter().map(|(name, value)| (name.clone(), value.replace("$$", "$"))));
+                    found.extend(inner.into_iter().filter(|(_, value)| value.contains('$')));
+                }
                 other => look(other, inside || name == "environment", found),
             }
         }
@@ -95,6 +108,14 @@ fn secrets(yaml: &str) -> Vec<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn secrets_are_found_in_a_compose_project() {
+        let yaml = "target:\n  file: |\n    services: {db: {environment: {PASSWORD: a$$b, MODE: local}}}\n    \
+                    secrets: {tls: {content: private}}\n";
+        let values: Vec<String> = secrets(yaml).into_iter().map(|(_, value)| value).collect();
+        assert_eq!(values, ["a$b", "private", "a$$b"]);
+    }
 
     #[test]
     fn secrets_are_found_by_their_names_and_masked_everywhere() {
