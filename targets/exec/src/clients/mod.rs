@@ -59,7 +59,7 @@ struct Askers {
     nodes: Vec<(Host, Ipv4Addr)>,
     how: How,
     timeout: Duration,
-    connect: Option<u16>,
+    connect: Option<Vec<u16>>,
 }
 
 #[derive(Debug)]
@@ -94,9 +94,11 @@ impl Askers {
         Askers { nodes, how, timeout, connect }
     }
 
-    async fn connects(&self, node: usize, port: u16) -> Answer {
-        let Some((_, address)) = self.nodes.get(node) else { return Answer::failed("no-such-node") };
-        match timeout(self.timeout, TcpStream::connect((*address, port))).await {
+    async fn connects(&self, node: usize, ports: &[u16]) -> Answer {
+        let Some(((_, address), port)) = self.nodes.get(node).zip(ports.get(node)) else {
+            return Answer::failed("no-such-node");
+        };
+        match timeout(self.timeout, TcpStream::connect((*address, *port))).await {
             Ok(Ok(_)) => Answer::ok(duress_history::Value::Nil),
             _ => Answer::failed("unreachable"),
         }
@@ -107,8 +109,8 @@ impl Asks for Askers {
     async fn ask(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
         let node = usize::from(first.0);
         let answer = async {
-            match (self.connect, &self.how) {
-                (Some(port), _) if op.is_probe() => self.connects(node, port).await,
+            match (&self.connect, &self.how) {
+                (Some(ports), _) if op.is_probe() => self.connects(node, ports).await,
                 (_, How::Programs(programs)) => programs.ask(who, op, node).await,
                 (_, How::Http(http)) => http.ask(op, node).await,
                 (_, How::Redis(redis)) => redis.ask(op, node).await,

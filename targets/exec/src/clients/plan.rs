@@ -84,8 +84,8 @@ pub(crate) struct Clients {
     pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
     pub(crate) asking: Asking,
     pub(crate) timeout: Duration,
-    /// The port that a probe connects to, if that is all that it does.
-    pub(crate) connect: Option<u16>,
+    /// The port of each node that a probe connects to, if that is all that it does.
+    pub(crate) connect: Option<Vec<u16>>,
     /// The name of the workload, or empty if it is not known.
     pub(crate) workload: String,
 }
@@ -114,8 +114,13 @@ impl Clients {
 
 /// Validates `target.client` for a cluster of these nodes.
 pub(crate) fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clients> {
+    clients_with_ports(options, nodes, &[])
+}
+
+/// Like [`clients`], where `ports` replace `target.port` for the first nodes.
+pub(crate) fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> Filled<Clients> {
     let client = options.group("client").ok_or_else(missing)?;
-    let planner = Planner { options, client, nodes, kind: kind(client)? };
+    let planner = Planner { options, client, nodes, ports, kind: kind(client)? };
     let asking = match planner.kind {
         "command" => Asking::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<Filled<_>>()?),
         "http" => Asking::Http(planner.http()?),
@@ -134,7 +139,7 @@ pub(crate) fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clie
         "amqp" => Asking::Amqp(planner.commands(amqp::command, |login| amqp::account(login).map(drop))?),
         _ => Asking::Nats(planner.commands(nats::command, nats::account)?),
     };
-    let connect = (client.choice("probe") == "connect").then(|| planner.port("client.probe")).transpose()?;
+    let connect = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
     Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect, workload: String::new() })
 }
 
@@ -178,12 +183,14 @@ struct Planner<'a> {
     options: &'a Opts,
     client: &'a Opts,
     nodes: &'a [(Host, Ipv4Addr)],
+    ports: &'a [u16],
     kind: &'static str,
 }
 
 impl Planner<'_> {
     fn around(&self, node: usize) -> Around<'_> {
-        Around { nodes: self.nodes, node, here: self.options.text("here"), port: port(self.options), own: None }
+        let port = self.ports.get(node).copied().or(port(self.options));
+        Around { nodes: self.nodes, node, here: self.options.text("here"), port, own: None }
     }
 
     /// A text with its placeholders replaced, for each node.
@@ -193,6 +200,11 @@ impl Planner<'_> {
 
     fn port(&self, path: &str) -> Filled<u16> {
         needed(port(self.client).or(port(self.options)), path)
+    }
+
+    /// The port of each node.
+    fn ports(&self, path: &str) -> Filled<Vec<u16>> {
+        (0..self.nodes.len()).map(|node| needed(port(self.client).or(self.around(node).port), path)).collect()
     }
 
     fn program(&self, node: usize) -> Filled<Command> {
@@ -241,6 +253,7 @@ impl Planner<'_> {
         }
         Ok(Config {
             port: self.port(&format!("client.{}", self.kind))?,
+            node_ports: self.ports(&format!("client.{}", self.kind))?,
             logins: self.for_each_node(self.client.maybe_text("login").map_or("", SmolStr::as_str), "client.login")?,
             tls: self.client.group("tls").map(|tls| self.tls(tls)).transpose()?,
             sentinel: self.client.group("sentinel").map(|sentinel| self.sentinel(sentinel)).transpose()?,

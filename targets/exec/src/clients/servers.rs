@@ -179,7 +179,14 @@ fn nodes(servers: &[&Server]) -> Nodes {
 pub(crate) fn config<T: Clone>(server: &Server, login: &str, templates: &[(&str, impl Into<T> + Clone)]) -> Config<T> {
     let templates = templates.iter().map(|(name, template)| ((*name).to_owned(), template.clone().into())).collect();
     let logins = vec![login.to_owned(); 4];
-    Config { port: server.address.port(), logins, tls: None, sentinel: None, templates: Templates(templates) }
+    Config {
+        port: server.address.port(),
+        node_ports: Vec::new(),
+        logins,
+        tls: None,
+        sentinel: None,
+        templates: Templates(templates),
+    }
 }
 
 /// A built-in client that sends every operation to the first node.

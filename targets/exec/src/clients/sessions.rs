@@ -54,6 +54,8 @@ pub(crate) trait Session: Sized + Send {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Config<T> {
     pub(crate) port: u16,
+    /// Replaces `port` for the first nodes.
+    pub(crate) node_ports: Vec<u16>,
     /// `client.login` for each node, with its placeholders replaced.
     pub(crate) logins: Vec<String>,
     pub(crate) tls: Option<TlsOptions>,
@@ -127,7 +129,7 @@ impl<S: Session> Sessions<S> {
         mut node: usize,
         answered_by: &mut Option<usize>,
     ) -> Result<Value, Failure> {
-        let mut port = self.config.port;
+        let mut port = self.config.node_ports.get(node).copied().unwrap_or(self.config.port);
         for _ in 0..=MAX_REDIRECTS {
             *answered_by = Some(node);
             let address = self.nodes.address(node).ok_or_else(|| Failure::definite("no-such-node"))?;

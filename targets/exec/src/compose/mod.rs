@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::attendant::Attendant;
+use crate::clients::plan::{Clients, clients_with_ports};
 use crate::fill::Around;
 use crate::kit::{Exec, facts};
 use crate::options::COMPOSED;
@@ -169,13 +170,14 @@ impl AsPrograms for Compose {
         &self,
         options: &Opts,
         hosts: &Hosts<'_>,
-        serving: usize,
+        _serving: usize,
         workload: &str,
     ) -> Result<Json, String> {
         let layout = Layout::runnable(options)?;
-        let advertised = Hosts { nodes: &names::advertised(&layout, hosts.nodes), ..*hosts };
-        let clients = Exec.workload_clients(&layout.options, &advertised, serving, workload)?;
-        to_json(ClientHost { routes: names::routes(&layout, hosts.nodes, None), clients })
+        let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
+        let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
+        let clients = Clients { workload: workload.into(), ..clients.map_err(|problem| problem.message)? };
+        to_json(ClientHost { routes: names::routes(&layout, hosts.nodes, None), clients: to_json(clients)? })
     }
 
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<Json, String> {

@@ -36,6 +36,20 @@ fn serving_nodes_come_first_and_each_has_its_own_port() {
 }
 
 #[test]
+fn clients_use_the_port_of_each_service() {
+    let options = Fixture::of("services: {a: {image: x, ports: [7001]}, b: {image: x, ports: [7002]}}").resolved();
+    let mut options = options.unwrap();
+    let duress_plug::Kind::Group(client) = COMPOSED.iter().find(|option| option.name == "client").unwrap().kind else {
+        panic!("`client` is a group of options")
+    };
+    let redis = Value::Pairs(vec![("read".into(), "GET {key}".into())]);
+    options.set("client", Value::Group(Opts::with(client, &[("redis", redis)]))).unwrap();
+    let nodes = [("n1".into(), Ipv4Addr::LOCALHOST), ("n2".into(), Ipv4Addr::LOCALHOST)];
+    let host = Compose.clients(&options, &duress_kit::Hosts { nodes: &nodes, clients: &[] }).unwrap();
+    assert_eq!(host["clients"]["asking"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
+}
+
+#[test]
 fn jobs_are_told_from_servers() {
     let fixture = Fixture::of(
         "services:
