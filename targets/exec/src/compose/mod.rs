@@ -53,6 +53,8 @@ pub(crate) struct Compose;
 #[derive(Serialize, Deserialize)]
 struct ClientHost {
     routes: Routes,
+    /// Lines for its `/etc/hosts`.
+    names: String,
     clients: Json,
 }
 
@@ -177,7 +179,8 @@ impl AsPrograms for Compose {
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
         let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
         let clients = Clients { workload: workload.into(), ..clients.map_err(|problem| problem.message)? };
-        to_json(ClientHost { routes: names::routes(&layout, hosts.nodes, None), clients: to_json(clients)? })
+        let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
+        to_json(ClientHost { routes, names, clients: to_json(clients)? })
     }
 
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<Json, String> {
@@ -209,6 +212,7 @@ impl AsPrograms for Compose {
     fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let host: ClientHost = from_json(config)?;
         host.routes.apply().map_err(|e| format!("can't add routes to the static addresses: {e}"))?;
+        container::add_host_names(&host.names).map_err(|e| format!("can't add the services to /etc/hosts: {e}"))?;
         Exec.run_clients(host.clients, control)
     }
 }

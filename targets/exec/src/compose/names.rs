@@ -85,6 +85,12 @@ pub(super) fn hosts_file(layout: &Layout, hosts: &[(Host, Ipv4Addr)], node: usiz
     lines.join("\n") + "\n"
 }
 
+/// The lines that a client host adds to its `/etc/hosts`, so that clients can follow the names that servers advertise.
+pub(super) fn client_hosts(layout: &Layout, hosts: &[(Host, Ipv4Addr)]) -> String {
+    let line = |(node, (_, address)): (usize, &(Host, Ipv4Addr))| format!("{address} {}\n", of(layout, node).join(" "));
+    advertised(layout, hosts).iter().enumerate().map(line).collect()
+}
+
 /// The files in `/etc` that the engine would generate for a node.
 pub(super) fn files(layout: &Layout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Vec<Mount> {
     let resolver = &layout.service(node).network.resolver;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 pub(super) use launch::{Dependency, Launch, Stage};
-pub(super) use mounts::{Backing, Mounted, Seed, disk_name};
+pub(super) use mounts::{Backing, Mounted, Seed, add_host_names, disk_name};
 pub(super) use routes::Routes;
 pub(super) use watch::{Readiness, Watch};
 

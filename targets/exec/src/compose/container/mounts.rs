@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{SHARED, failed};
 
+const HOSTS: &str = "/etc/hosts";
 const NONE: Option<&str> = None;
 
 /// One mount, with its storage decided.
@@ -52,6 +53,25 @@ pub(in crate::compose) fn disk_name(target: &Path) -> String {
     target.to_string_lossy().replace('/', "+")
 }
 
+/// Moves this process into a mount namespace of its own, in which `/etc/hosts` can be replaced.
+fn enter_namespace() -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).map_err(failed("create a mount namespace"))?;
+    mount(NONE, "/", NONE, MsFlags::MS_PRIVATE | MsFlags::MS_REC, NONE).map_err(failed("make the mounts private"))?;
+    // The harness's hosts file is unlinked, and nothing can be mounted over such a file. It may be absent.
+    let _ = umount2(HOSTS, MntFlags::MNT_DETACH);
+    Ok(())
+}
+
+/// Puts `lines` at the top of `/etc/hosts`, for this process and its children only.
+pub(in crate::compose) fn add_host_names(lines: &str) -> io::Result<()> {
+    let text = [lines.as_bytes(), &fs::read(HOSTS)?].concat();
+    enter_namespace()?;
+    let (descriptor, path) = nix::unistd::mkstemp(&std::env::temp_dir().join("duress-hosts-XXXXXX"))?;
+    let mounted = io::Write::write_all(&mut File::from(descriptor), &text)
+        .and_then(|()| Ok(mount(Some(&path), HOSTS, NONE, MsFlags::MS_BIND, NONE)?));
+    fs::remove_file(path).and(mounted)
+}
+
 /// Mounts a service's storage and the remaining volumes of its image, and creates its working directory.
 pub(super) fn apply(
     mut mounts: Vec<Mounted>,
@@ -60,10 +80,7 @@ pub(super) fn apply(
     working_dir: &Path,
     read_only_root: bool,
 ) -> io::Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS).map_err(failed("create a mount namespace"))?;
-    mount(NONE, "/", NONE, MsFlags::MS_PRIVATE | MsFlags::MS_REC, NONE).map_err(failed("make the mounts private"))?;
-    // The harness's hosts file is unlinked, and nothing can be mounted over such a file. It may be absent.
-    let _ = umount2("/etc/hosts", MntFlags::MNT_DETACH);
+    enter_namespace()?;
     for target in image_volumes.map(|target| Path::new("/").join(target).components().collect::<PathBuf>()) {
         if mounts.iter().all(|mount| mount.target != target) {
             let backing =

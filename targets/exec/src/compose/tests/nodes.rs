@@ -132,6 +132,7 @@ networks: {net: {name: back}}",
 172.28.0.11 h.lan h db app-db-1 app_db_1 pg h.back db.back app-db-1.back app_db_1.back pg.back linked
 ";
     assert_eq!(names::hosts_file(&layout, &names::advertised(&layout, &hosts), 1), expected);
+    assert!(names::client_hosts(&layout, &hosts).starts_with("172.28.0.11 h.lan h db "));
     let fixed = Ipv4Addr::new(172, 28, 0, 11);
     assert_eq!(names::routes(&layout, &hosts, Some(0)), Routes { own: vec![fixed], via: Vec::new() });
     assert_eq!(names::routes(&layout, &hosts, None), Routes { own: Vec::new(), via: vec![(fixed, hosts[0].1)] });
