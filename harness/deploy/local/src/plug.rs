@@ -60,7 +60,7 @@ impl Backend for Namespaces {
     fn takes(&self, family: Family) -> &'static str {
         match family {
             Family::Links | Family::Frames | Family::Processes => "user namespaces, or root",
-            Family::Clocks => "nothing",
+            Family::Clocks => "ptrace, seccomp and System V shared memory",
             Family::Disks => "`/dev/fuse`",
         }
     }

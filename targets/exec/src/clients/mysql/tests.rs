@@ -69,14 +69,17 @@ fn a_real_mariadb_is_read_correctly() {
     });
 }
 
-/// MariaDB has no `caching_sha2_password`, and Debian has no MySQL.
+/// MariaDB has no `caching_sha2_password`. Debian has no MySQL, so `MYSQLD` names the `mysqld` of MySQL 8 or newer.
 #[test]
-#[ignore = "needs MySQL 8 or newer: set MYSQLD to the path of its mysqld"]
 fn a_real_mysql_is_read_correctly() {
+    let Some(program) = std::env::var_os("MYSQLD") else {
+        assert!(std::env::var_os("CI").is_none(), "CI must set MYSQLD; see .ci/run");
+        return eprintln!("SKIPPED: MYSQLD does not name the mysqld of MySQL 8 or newer");
+    };
     let folder = tempfile::tempdir().unwrap();
     let tls = certificates(folder.path());
     let mysqld = || {
-        let mut command = Command::new(std::env::var_os("MYSQLD").expect("MYSQLD is set"));
+        let mut command = Command::new(&program);
         command.args(["--no-defaults", "--user=root"]).arg(format!("--datadir={}/db", folder.path().display()));
         command
     };
