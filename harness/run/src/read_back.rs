@@ -63,7 +63,7 @@ async fn read(clients: Arc<Clients>, generator: SharedGenerator, number: usize, 
     loop {
         let mut completion = perform(&clients, &mut seat, op.clone()).await;
         // Any node may serve a key, and in some systems only the leader does.
-        let is_keyed_read = is_read_only(&op) && (op.key.is_some() || op.f == Function::Txn);
+        let is_keyed_read = is_repeatable(&op) && (op.key.is_some() || op.f == Function::Txn);
         for offset in 1..nodes {
             if !is_keyed_read || completion.outcome != Outcome::Fail {
                 break;
