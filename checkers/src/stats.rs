@@ -90,6 +90,7 @@ impl Judge for Stats {
         for (name, value) in [("operations", total), ("ok", ok), ("fail", fail), ("info", info)] {
             report.figure(name, value as f64);
         }
+        report.cover("operations counted", total, total);
         report.figure("duration_s", run.end.seconds());
         report.figure("throughput_per_s", throughput);
         report.figure("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
