@@ -131,7 +131,7 @@ impl World for Ssh {
             Family::Links => "user namespaces there, or root; with `network: host` root, and `nftables`",
             Family::Frames => "user namespaces there, or root; not with `network: host`",
             Family::Processes => "user namespaces there, or root",
-            Family::Clocks => "nothing",
+            Family::Clocks => "ptrace, seccomp and System V shared memory there",
             Family::Disks => "`/dev/fuse` there",
         }
     }
