@@ -30,6 +30,7 @@ impl Judge for FaultsProven {
         if run.faults.is_empty() {
             let mut report = Report::valid(self.name(), "No faults were injected.");
             report.figure("faults", 0.0);
+            report.cover("faults injected", 0, 0);
             return report;
         }
         let doubts: Vec<String> = run.faults.iter().filter_map(doubt).collect();
@@ -59,10 +60,8 @@ impl Judge for FaultsProven {
         }
         explain_losses(run, &mut report);
         let scheduled: Vec<&FaultSpan> = run.faults.iter().filter(|fault| is_scheduled(fault)).collect();
-        if !scheduled.is_empty() {
-            let injected = scheduled.iter().filter(|fault| fault.start.is_some() && not_injected(fault).is_none());
-            report.cover("faults injected", injected.count(), scheduled.len());
-        }
+        let injected = scheduled.iter().filter(|fault| fault.start.is_some() && not_injected(fault).is_none());
+        report.cover("faults injected", injected.count(), scheduled.len());
         report.figure("faults", run.faults.len() as f64);
         report.figure("unproven", doubts.len() as f64);
         report.figure("operations_under_faults", exercised as f64);

@@ -197,9 +197,9 @@ fn keys_are_retired_after_their_operations() {
     assert_eq!(used.values().filter(|uses| **uses < 40).count(), 3, "all but those still in use are used up");
     assert!(used.len() > 100);
     let read: BTreeSet<_> = finale.iter().map(|f| f.op.key_text().unwrap().clone()).collect();
-    assert_eq!(read.len(), 100, "the final reads are bounded");
+    assert!(read.iter().eq(used.keys()), "every key is read back");
     assert_eq!(finale.iter().map(|f| f.node).collect::<BTreeSet<_>>(), [0, 1, 2].into());
-    assert_eq!(finale.len(), 200);
+    assert_eq!(finale.len(), 2 * used.len());
 }
 
 #[test]
