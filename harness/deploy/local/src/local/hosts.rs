@@ -241,6 +241,7 @@ fn make(name: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &
 /// Sets up the network namespace the calling thread is in.
 fn wire(port: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &File) -> Result<(), DeployError> {
     switch_off_ipv6()?;
+    switch_off_forwarding()?;
     let mut batch = Batch::default();
     batch.loopback_up();
     batch.add_veth(
@@ -260,6 +261,16 @@ fn wire(port: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &
 /// The network namespace of the calling thread.
 fn own_namespace() -> io::Result<File> {
     File::open("/proc/thread-self/ns/net")
+}
+
+/// Turns IPv4 forwarding off in the calling thread's network namespace, which inherits the setting of the machine.
+/// The stand-in for a remote node sees that node's packets, and as a router it would answer them with ICMP errors.
+fn switch_off_forwarding() -> Result<(), DeployError> {
+    const PATH: &str = "/proc/sys/net/ipv4/ip_forward";
+    if std::fs::read_to_string(PATH).is_ok_and(|setting| setting.trim() != "0") {
+        std::fs::write(PATH, "0").map_err(|e| DeployError::kernel(format!("turn forwarding off by {PATH}"), e))?;
+    }
+    Ok(())
 }
 
 /// Turns IPv6 off in the calling thread's network namespace, for the interfaces there are and
