@@ -46,6 +46,9 @@ const START: &str = r"^(?:[\[\d][\dA-Z:.,+/\]-]* +|\S+ +\| +)*";
 /// The first line of a Python stack trace.
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last):";
 
+/// How many lines after [`TRACEBACK`] are searched for its first frame.
+const MAX_INTERLEAVED_LINES: usize = 64;
+
 /// All signatures. In a line pattern, a leading `^` stands for [`START`].
 pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
     type Row = (&'static str, &'static str, fn(&Context<'_>) -> Option<Severity>);
@@ -179,7 +182,8 @@ fn python_traceback(context: &Context<'_>) -> Option<Severity> {
     static OUTERMOST: LazyLock<Regex> =
         LazyLock::new(|| regex(r", in (<module>|_run_module_as_main|_bootstrap_inner|_bootstrap)\s*$"));
     static LOG_RECORD: LazyLock<Regex> = LazyLock::new(|| regex(r"\b(ERROR|CRITICAL)\b"));
-    let first_frame = context.after.lines().next().filter(|line| line.trim_start().starts_with("File \""));
+    // Output of other threads can come between the heading and the first frame.
+    let first_frame = context.after.lines().take(MAX_INTERLEAVED_LINES).find(|line| line.contains("  File \""));
     if first_frame.is_some_and(|frame| !OUTERMOST.is_match(frame)) || is_disconnect(context.message()) {
         return None;
     }

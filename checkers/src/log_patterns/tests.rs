@@ -57,6 +57,8 @@ const HARMLESS: &[&str] = &[
      During handling of the above exception, another exception occurred:\n\n\
      Traceback (most recent call last):\n  File \"b.py\", line 9, in <module>\nValueError: invalid literal",
     "Traceback (most recent call last):\n  File \"a.py\", line 2, in <module>\n    serve()\nKeyboardInterrupt",
+    "Traceback (most recent call last):\n---\nTraceback (most recent call last):\n  \
+     File \"socketserver.py\", line 691, in process_request_thread\nValueError: invalid literal",
     "starting\nNode.js v20.20.2",
     "Error: connect ECONNREFUSED 10.86.0.2:80\n    at TCPConnectWrap.afterConnect (node:net:1611:16)\n\nNode.js v20.20.2",
     "=CRASH REPORT==== 2-Jan-2026::03:04:05 ===",
