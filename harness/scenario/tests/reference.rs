@@ -11,11 +11,12 @@ fn told(reference: &str, heading: &str) -> Vec<String> {
     rows.map(|row| row.split('`').nth(1).unwrap().to_owned()).collect()
 }
 
-/// A scenario that is written spells every key out, but for hosts if none are named.
+/// A scenario that is written spells every key out, except `hosts` and `log_patterns` if they are not set.
 #[test]
 fn every_key_is_told_and_no_other() {
     let plugs = Plugs { targets: duress_kv::kit::TARGETS, workloads: duress_workloads::plugs(), judges: &[] };
-    let written = Scenario::parse("{target: paxos, hosts: {image: any}}", "", &[], &plugs).unwrap().to_yaml();
+    let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}}";
+    let written = Scenario::parse(scenario, "", &[], &plugs).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {
         value.as_mapping().unwrap().keys().map(|key| key.as_str().unwrap().to_owned()).collect()

@@ -365,7 +365,9 @@ fn hosts_can_stay_on_their_own_network() {
     let (code, words) = said(finish(duress(&[]), BOUND));
     assert!(code == Some(0) && words.contains("2 faults proven and healed"), "{code:?} {words}");
     // One that does nothing is found out.
-    let mut idle = duress(&["--faults", "partition"]);
+    // The probes are repeated for seconds before they contradict a fault, so this one has to last.
+    let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
+    let mut idle = duress(&["--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
     let (code, words) = said(finish(idle, BOUND));
     assert!(code == Some(2) && words.contains("carries frames though it is cut"), "{code:?} {words}");
