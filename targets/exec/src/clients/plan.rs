@@ -199,12 +199,23 @@ impl Planner<'_> {
     }
 
     fn port(&self, path: &str) -> Filled<u16> {
-        needed(port(self.client).or(port(self.options)), path)
+        needed(self.client_port().or(port(self.options)), path)
+    }
+
+    /// The port that clients use instead of `target.port`. If that port serves HTTP, as Patroni's does, it cannot be
+    /// the port of PostgreSQL, which then has its default.
+    fn client_port(&self) -> Option<u16> {
+        const POSTGRES_PORT: u16 = 5432;
+        let uses_http = |name: &str| {
+            self.options.has(name) && self.options.group(name).is_some_and(|group| group.maybe_text("http").is_some())
+        };
+        let is_default = self.kind == "postgres" && (uses_http("ready") || uses_http("role"));
+        port(self.client).or(is_default.then_some(POSTGRES_PORT))
     }
 
     /// The port of each node.
     fn ports(&self, path: &str) -> Filled<Vec<u16>> {
-        (0..self.nodes.len()).map(|node| needed(port(self.client).or(self.around(node).port), path)).collect()
+        (0..self.nodes.len()).map(|node| needed(self.client_port().or(self.around(node).port), path)).collect()
     }
 
     fn program(&self, node: usize) -> Filled<Command> {
@@ -314,5 +325,33 @@ impl Planner<'_> {
             timeout: self.client.duration("timeout") / nodes.len() as u32,
             nodes,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_plug::{Kind, Value};
+
+    use super::*;
+    use crate::options::OPTIONS;
+
+    fn group(name: &str, given: &[(&str, Value)]) -> Value {
+        let Some(Kind::Group(options)) = OPTIONS.iter().find(|option| option.name == name).map(|option| option.kind)
+        else {
+            panic!("{name} is a group of options")
+        };
+        Value::Group(Opts::with(options, given))
+    }
+
+    #[test]
+    fn postgres_uses_the_port_of_the_target_unless_that_serves_http() {
+        let client = group("client", &[("postgres", Value::Pairs(vec![("read".into(), "SELECT 1".into())]))]);
+        let port = |ready: &[(&str, Value)]| {
+            let given = [("port", Value::Integer(8008)), ("client", client.clone()), ("ready", group("ready", ready))];
+            let planned = clients(&Opts::with(OPTIONS, &given), &[("n1".into(), Ipv4Addr::LOCALHOST)]).unwrap();
+            serde_json::to_value(planned).unwrap()["asking"]["Postgres"]["node_ports"][0].clone()
+        };
+        assert_eq!(port(&[]), 8008);
+        assert_eq!(port(&[("http", Value::Text("/health".into()))]), 5432);
     }
 }
