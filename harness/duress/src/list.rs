@@ -17,13 +17,15 @@ use crate::backends::SIM;
 use crate::exit::Failure;
 use crate::{out, plugs};
 
+/// Reported for every run that stored data, without being chosen.
+const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
 /// What judges nodes' logs, which are no part of a history.
 const LOG_PATTERNS: (&str, &str) =
     ("log-patterns", "no node's log tells of a crash or of damage; a finding beside the verdict");
 
 /// Every judge, with one line each.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
-    plugs::judges().iter().map(|judge| (judge.name(), judge.about())).chain([LOG_PATTERNS])
+    plugs::judges().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
 }
 
 /// What can be listed.
@@ -283,6 +285,7 @@ mod tests {
                     // Not every target has what every workload asks for.
                     Err(error) if error.to_string().contains("does not serve") => continue,
                     Err(error) if error.to_string().contains("target adds to a set") => continue,
+                    Err(error) if error.to_string().contains("idle workload would check nothing") => continue,
                     Err(error) => panic!("{error}"),
                 };
                 pairs += 1;
