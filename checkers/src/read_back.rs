@@ -1,9 +1,9 @@
 //! Was every written key read back after the faults were healed?
 //!
-//! The workload's checker can only notice the loss of a key that somebody reads afterwards. This checker reports how
+//! The workload's checker can only notice the loss of a key that is read afterwards. This checker reports how
 //! many keys were read, and makes the run unknown if a key could not be read.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use duress_history::{Outcome, Phase};
 
@@ -28,7 +28,7 @@ pub(crate) fn check(run: &Run<'_>) -> Option<Report> {
     }
     let (.., final_from) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final)?;
     let first_final = run.spans.partition_point(|span| span.invoked < *final_from);
-    let mut keys: HashMap<Key<'_>, Status> = HashMap::new();
+    let mut keys: BTreeMap<Key<'_>, Status> = BTreeMap::new();
     for operation in &run.operations[..first_final] {
         if operation.outcome == Outcome::Ok && !operation.op.is_probe() {
             keys.extend(stored_keys::written(&operation.op).map(|key| (key, Status::NotRequested)));
