@@ -7,8 +7,8 @@
 # Version 2.9 also loses a few messages when only its processes are killed. They are those of the last milliseconds,
 # so it takes many messages and several crashes to show reliably:
 #
-#   duress run examples/systems/nats.yaml --time 45s --set workload.rate=2000 \
-#     --set 'faults=[{at: 4s, every: 5s, times: 8, lasts: 500ms, crash: all}]'
+#   duress run examples/systems/nats.yaml --time 155s --set workload.rate=2000 \
+#     --set 'faults=[{at: 8s, every: 20s, times: 8, lasts: 1s, crash: all}]'
 
 target:
   kind: exec

@@ -38,7 +38,7 @@ ROWS = [
     ("patroni", ["target.environment.WAIT=false"], "invalid", "asynchronous replication loses commits at fail-over"),
     ("zookeeper", [], "valid", "reads after a sync are linearizable"),
     ("zookeeper", ["target.client.zookeeper.read=get /{key}"], "invalid", "reads without a sync are stale"),
-    ("nats", ["faults=[{at: 4s, every: 5s, times: 8, lasts: 500ms, crash: all}]", "time=45s", "workload.rate=2000"], "invalid", "killed processes lose acknowledged messages"),
+    ("nats", ["faults=[{at: 8s, every: 20s, times: 8, lasts: 1s, crash: all}]", "time=155s", "workload.rate=2000"], "invalid", "killed processes lose acknowledged messages"),
     ("nats", [], "invalid", "a power loss of all loses acknowledged messages"),
     ("nats-kv", [], "valid", "registers that are read and written"),
     ("nats-kv", ["target.client.nats.cas=cas {key} {from} {to}", "faults=none"], "invalid",
