@@ -8,7 +8,7 @@
 # away (`autoheal`), with all that was confirmed there:
 #
 #   duress run examples/systems/rabbitmq.yaml --set 'target.client.amqp={enqueue: "publish {key}", dequeue: "get {key}"}' \
-#     --set workload.depth=1000 --set workload.mix.enqueue=100
+#     --set workload.depth=1000 --set workload.mix.enqueue=100 --set target.environment.PARTITIONS=autoheal
 
 target:
   kind: exec
@@ -16,6 +16,7 @@ target:
   command: [/usr/lib/rabbitmq/bin/rabbitmq-server]
   environment:
     HOME: "{data}"                  # where Erlang keeps its cookie
+    PARTITIONS: ignore              # quorum queues recover through Raft; `autoheal` can leave a node stopped
     RABBITMQ_NODENAME: rabbit@{name}
     RABBITMQ_CONFIG_FILE: "{files}/rabbitmq.conf"
     RABBITMQ_MNESIA_BASE: "{data}"
@@ -33,5 +34,5 @@ target:
 workload: {kind: queue, rate: 100, keys: 1, ops_per_key: 1000}
 checkers: [total-queue]
 time: 30s
-limits: {recovery: 1m}           # the nodes that lose start anew
+limits: {recovery: 1m}           # with `autoheal`, the losing side restarts
 faults: [{at: 5s, lasts: 16s, partition: {links: [[n1, n2], [n1, n3]]}}]

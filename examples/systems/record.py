@@ -44,7 +44,8 @@ ROWS = [
     ("nats-kv", ["target.client.nats.cas=cas {key} {from} {to}", "faults=none"], "invalid",
      "two changes that follow the same revision are both accepted"),
     ("rabbitmq", [], "valid", "quorum queues"),
-    ("rabbitmq", ['target.client.amqp={enqueue: "publish {key}", dequeue: "get {key}"}', "workload.depth=1000", "workload.mix.enqueue=100"],
+    ("rabbitmq", ['target.client.amqp={enqueue: "publish {key}", dequeue: "get {key}"}', "workload.depth=1000", "workload.mix.enqueue=100",
+                  "target.environment.PARTITIONS=autoheal"],
      "invalid", "mirrored queues lose confirmed messages"),
     ("mariadb", [], "invalid", "updates are lost without any fault"),
 ]
