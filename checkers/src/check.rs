@@ -241,7 +241,7 @@ pub fn judge(judge: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
 }
 
 /// Runs every judge and puts the reports together. The budget's time is shared: a judge gets what
-/// the ones before it have left. A run with final reads also gets a `read-back` report. A run that is [unfinished] is never valid, whoever judges it.
+/// the ones before it have left. A run with final reads also gets a `read-back` report. A run that is [unfinished] is never valid.
 pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) -> Results {
     let deadline = Deadline::after(settings.budget.time);
     let check = |one: &dyn Judge| {

@@ -127,7 +127,7 @@ fn quote(log: &str, number: usize, line: &str) -> String {
     format!("{log}, line {number}: {}", printable.collect::<String>())
 }
 
-/// What a search has found so far.
+/// The findings of a search so far.
 #[derive(Debug, Default)]
 struct Tally {
     logs: usize,

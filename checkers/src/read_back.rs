@@ -12,7 +12,7 @@ use crate::{Class, Report, Run, words};
 
 const NAME: &str = "read-back";
 
-/// What the final phase did with a written key. Ordered by progress.
+/// The read-back status of a written key. Ordered by progress.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Status {
     NotRequested,

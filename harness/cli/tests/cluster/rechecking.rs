@@ -1,4 +1,4 @@
-//! Checking stored runs again, report files, resumed suites, node logs, and values written by hand.
+//! Checking stored runs again, report files, resumed suites, node logs, and manually written values.
 
 use std::fs;
 use std::path::PathBuf;
