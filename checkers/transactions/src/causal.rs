@@ -4,51 +4,84 @@
 //! that a reader could have seen matters. Clocks are kept for a few chains at a time, so memory doesn't
 //! grow with the number of sessions. O(micro-operations × chains) at worst.
 
-use std::time::Instant;
-
 use crate::components::Components;
 use crate::facts::{Facts, Touch};
 use crate::graph::{Edges, Graph, Mask, Why};
-use crate::history::{End, NONE};
-use crate::weak::Outcome;
+use crate::history::{End, Kind, NONE};
+use crate::weak::{Deadline, Outcome};
 
 /// How many chains have clocks at a time.
 const TOGETHER: usize = 32;
+
+/// Up to this many writes of a key are scanned; more are searched chain by chain.
+const MAX_SCANNED: usize = 96;
 
 /// For each of some chains how many of its transactions come causally before, itself included.
 type Clock = [u32; TOGETHER];
 
 /// A write of a key.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default)]
 struct Write {
-    key: u32,
+    /// Its transaction's chain, as an index into a [`Clock`].
     chain: u32,
     /// Its transaction's place in the chain, from one.
     place: u32,
     transaction: u32,
 }
 
-/// What transactions saw, and their sessions.
-struct Seen<'f, 'h>(&'f Facts<'h>);
+/// The causal order, with edges that point into the past.
+///
+/// For lists there is one more node per version, which stands for the list that ends with that version. It points
+/// to the version's writer and to the list one shorter, so a read observes all elements through a single edge.
+pub(crate) struct Past<'f, 'h> {
+    pub(crate) facts: &'f Facts<'h>,
+    pub(crate) sessions: bool,
+}
 
-impl Edges for Seen<'_, '_> {
+impl Past<'_, '_> {
+    pub(crate) fn graph(&self) -> Graph {
+        let history = self.facts.history;
+        let lists = if history.kind == Kind::ListAppend { history.writer.len() } else { 0 };
+        Graph::new(history.len() + lists, self)
+    }
+
+    /// The node that a read of `version` observes, unless the version was never committed.
+    #[inline]
+    fn observed(&self, version: u32) -> Option<u32> {
+        let history = self.facts.history;
+        let writer = self.facts.committed_writer(version)?;
+        Some(if history.kind == Kind::ListAppend { history.len() as u32 + version } else { writer })
+    }
+}
+
+impl Edges for Past<'_, '_> {
     fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
-        let facts = self.0;
-        for at in 0..facts.history.len() as u32 {
-            for read in facts.reads.of(at).iter().filter(|read| read.version != NONE) {
-                if facts.committed[facts.writer(read.version) as usize] {
-                    // Backwards: everybody needs the clocks of those whom he saw.
-                    tell(at, facts.writer(read.version), Why::Read);
-                }
+        let facts = self.facts;
+        let lists = facts.history.kind == Kind::ListAppend;
+        for reader in 0..facts.history.len() as u32 {
+            let observe = |node: u32| tell(reader, node, Why::Read);
+            if lists {
+                facts.observed_lists(reader).filter_map(|(_, list)| self.observed(*list.last()?)).for_each(observe);
+            } else {
+                facts.reads.of(reader).iter().filter_map(|read| self.observed(read.version)).for_each(observe);
             }
         }
-        facts.each_session(|earlier, later| tell(later, earlier, Why::Session));
+        for version in (0..facts.next.len() as u32).filter(|_| lists) {
+            let Some(list) = self.observed(version) else { continue };
+            tell(list, facts.writer(version), Why::Via);
+            if let Some(longer) = self.observed(facts.next[version as usize]) {
+                tell(longer, list, Why::Via);
+            }
+        }
+        if self.sessions {
+            facts.each_session(|earlier, later| tell(later, earlier, Why::Session));
+        }
     }
 }
 
 /// Chains of transactions of which each sees the ones before it, and places in them from one. Sessions
 /// are chains, but for what follows a transaction that may take effect later.
-fn chains(facts: &Facts<'_>) -> (Vec<(u32, u32)>, u32) {
+fn chains(facts: &Facts<'_>) -> Vec<(u32, u32)> {
     let history = facts.history;
     let mut chain_of = vec![(NONE, 0); history.sessions as usize];
     let mut chains = 0;
@@ -65,92 +98,111 @@ fn chains(facts: &Facts<'_>) -> (Vec<(u32, u32)>, u32) {
             *chain = NONE;
         }
     }
-    (places, chains)
+    places
 }
 
-/// Tells each pair that must be ordered: a writer, a reader who could have seen it, and what that one read
-/// of the same key instead. What follows from causality alone is left out.
+/// The writes of up to [`TOGETHER`] chains, ordered by key, chain and place.
+struct Writes {
+    /// Where each key's writes begin; one more than there are keys.
+    first: Vec<u32>,
+    writes: Vec<Write>,
+}
+
+impl Writes {
+    /// Counting sort by key. `members`: the transactions of the chains, ordered by chain and place.
+    fn new(facts: &Facts<'_>, members: &[u32], places: &[(u32, u32)]) -> Writes {
+        let mut first = vec![0u32; facts.history.keys as usize + 1];
+        members.iter().flat_map(|member| facts.writes.of(*member)).for_each(|write| first[write.key as usize] += 1);
+        (1..first.len()).for_each(|key| first[key] += first[key - 1]);
+        let mut writes = vec![Write::default(); first[first.len() - 1] as usize];
+        for transaction in members.iter().rev().copied() {
+            let (chain, place) = places[transaction as usize];
+            for write in facts.writes.of(transaction) {
+                let slot = &mut first[write.key as usize];
+                *slot -= 1;
+                writes[*slot as usize] = Write { chain: chain % TOGETHER as u32, place, transaction };
+            }
+        }
+        Writes { first, writes }
+    }
+
+    /// Finds, for each chain, the last writer of `key` within `clock`, unless it is also within `known`.
+    #[inline]
+    fn latest(&self, key: u32, known: &Clock, clock: &Clock, found: &mut Vec<u32>) {
+        let mut rest = &self.writes[self.first[key as usize] as usize..self.first[key as usize + 1] as usize];
+        let visible = |write: &Write, chain: u32| write.chain == chain && write.place <= clock[chain as usize];
+        if rest.len() <= MAX_SCANNED {
+            for (at, write) in rest.iter().enumerate() {
+                let chain = write.chain as usize % TOGETHER;
+                // `known < place <= clock` as one comparison, which is rarely true and so predicts well.
+                if clock[chain].wrapping_sub(write.place) < clock[chain].saturating_sub(known[chain])
+                    && !rest.get(at + 1).is_some_and(|next| visible(next, write.chain))
+                {
+                    found.push(write.transaction);
+                }
+            }
+            return;
+        }
+        while let Some(Write { chain, .. }) = rest.first().copied() {
+            let (same, others) = rest.split_at(rest.partition_point(|write| write.chain == chain));
+            let last = same[..same.partition_point(|write| visible(write, chain))].last();
+            found.extend(last.filter(|last| last.place > known[chain as usize]).map(|last| last.transaction));
+            rest = others;
+        }
+    }
+}
+
+/// Reports each pair that must be ordered: a writer, a reader with that writer in its causal past, and the
+/// reader's read of the same key. Pairs that causality already orders are left out.
 pub(crate) fn force(
     facts: &Facts<'_>,
-    until: Option<Instant>,
+    deadline: &mut Deadline,
     mut tell: impl FnMut(u32, u32, Touch) -> Result<(), Outcome>,
 ) -> Result<(), Outcome> {
-    let history = facts.history;
-    let seen = Graph::new(history.len(), &Seen(facts));
-    let components = Components::new(&seen, Mask::of(&[Why::Read, Why::Session]), None);
+    let past = Past { facts, sessions: true };
+    let graph = past.graph();
+    deadline.spend(graph.size())?;
+    let components = Components::new(&graph, Mask::of(&[Why::Read, Why::Session]), None);
     if components.cycles > 0 {
         // Nothing more needs to be forced: the cycle is there already.
         return Ok(());
     }
-    // Edges lead back, so the last come first.
-    let order: Vec<u32> = components.order().into_iter().rev().filter(|at| facts.committed[*at as usize]).collect();
+    let order = components.order();
     drop(components);
-    let (places, chains) = chains(facts);
-    let mut writes: Vec<Write> = Vec::with_capacity(facts.writes.all().len());
-    for transaction in 0..history.len() as u32 {
-        let (chain, place) = places[transaction as usize];
-        writes.extend(facts.writes.of(transaction).iter().map(|write| Write {
-            key: write.key,
-            chain,
-            place,
-            transaction,
-        }));
-    }
-    writes.sort_unstable();
-    let mut clocks: Vec<Clock> = vec![[0; TOGETHER]; history.len()];
-    for lowest in (0..chains).step_by(TOGETHER) {
-        let here = lowest..(lowest + TOGETHER as u32).min(chains);
-        // The writes of these chains, by key.
-        let some: Vec<Write> = writes.iter().filter(|write| here.contains(&write.chain)).copied().collect();
-        let mut first = vec![0u32; history.keys as usize + 1];
-        some.iter().for_each(|write| first[write.key as usize + 1] += 1);
-        (1..first.len()).for_each(|key| first[key] += first[key - 1]);
-        for (number, transaction) in order.iter().copied().enumerate() {
-            if number % 4096 == 0 && until.is_some_and(|until| Instant::now() >= until) {
-                return Err(Outcome::OutOfTime);
-            }
+    let places = chains(facts);
+    let mut members: Vec<u32> = (0..places.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
+    members.sort_by_key(|member| places[*member as usize].0);
+    let batch_of = |member: u32| places[member as usize].0 / TOGETHER as u32;
+    let mut clocks: Vec<Clock> = vec![[0; TOGETHER]; graph.nodes()];
+    let mut writers = Vec::new();
+    for batch in members.chunk_by(|a, b| batch_of(*a) == batch_of(*b)) {
+        let writes = Writes::new(facts, batch, &places);
+        if writes.writes.is_empty() {
+            continue;
+        }
+        // Edges point into the past, so the oldest nodes come last.
+        for node in order.iter().rev().copied() {
+            deadline.spend(graph.from(node).len())?;
             let mut clock = [0; TOGETHER];
-            for edge in seen.from(transaction) {
+            for edge in graph.from(node) {
                 let other = &clocks[edge.to() as usize];
                 clock.iter_mut().zip(other).for_each(|(own, other)| *own = (*own).max(*other));
             }
-            for read in facts.reads.of(transaction) {
-                let (from, to) = (first[read.key as usize] as usize, first[read.key as usize + 1] as usize);
-                let source = match read.version {
-                    NONE => None,
-                    version => Some(facts.writer(version)).filter(|writer| facts.committed[*writer as usize]),
-                };
-                if source.is_none() && read.version != NONE {
-                    continue;
+            if let Some((chain, place)) = places.get(node as usize).copied().filter(|(chain, _)| *chain != NONE) {
+                for read in facts.reads.of(node) {
+                    let known = match past.observed(read.version) {
+                        Some(source) => &clocks[source as usize],
+                        None if read.version == NONE => &[0; TOGETHER],
+                        None => continue,
+                    };
+                    writes.latest(read.key, known, &clock, &mut writers);
+                    writers.drain(..).try_for_each(|writer| tell(writer, node, *read))?;
                 }
-                let known = source.map_or([0; TOGETHER], |source| clocks[source as usize]);
-                let mut rest = &some[from..to];
-                while let Some(write) = rest.first() {
-                    let chain = (write.chain - lowest) as usize;
-                    let visible = |other: &Write| other.chain == write.chain && other.place <= clock[chain];
-                    // Few stand together mostly.
-                    let seen = match rest.len() {
-                        0..=16 => rest.iter().take_while(|other| visible(other)).count(),
-                        _ => rest.partition_point(visible),
-                    };
-                    if let Some(last) = seen.checked_sub(1).map(|at| rest[at])
-                        && last.place > known[chain]
-                        && Some(last.transaction) != source
-                    {
-                        tell(last.transaction, transaction, *read)?;
-                    }
-                    let skipped = match rest.len() {
-                        0..=16 => rest.iter().take_while(|other| other.chain == write.chain).count(),
-                        _ => rest.partition_point(|other| other.chain == write.chain),
-                    };
-                    rest = &rest[skipped..];
+                if batch_of(node) == batch_of(batch[0]) {
+                    clock[chain as usize % TOGETHER] = place;
                 }
             }
-            let (chain, place) = places[transaction as usize];
-            if here.contains(&chain) {
-                clock[(chain - lowest) as usize] = place;
-            }
-            clocks[transaction as usize] = clock;
+            clocks[node as usize] = clock;
         }
     }
     Ok(())

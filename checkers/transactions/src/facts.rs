@@ -3,7 +3,7 @@
 
 use crate::anomaly::{Anomaly, Evidence, Phenomenon};
 use crate::graph::{Edges, Why};
-use crate::history::{End, History, NONE};
+use crate::history::{End, History, NONE, What};
 use crate::level::Order;
 
 /// One key and one of its versions; of a read, [`NONE`] is the state before the first write.
@@ -103,6 +103,8 @@ pub(crate) struct Facts<'h> {
     /// The first committed version of each key, where that is known.
     pub(crate) first: Vec<u32>,
     pub(crate) tails: Vec<Tail>,
+    /// Each version's position in the longest list read of its key; [`NONE`] if it is in no such list.
+    pub(crate) positions: Vec<u32>,
     /// Who read the longest list of each key, and so shows its order; [`NONE`] if nobody did.
     pub(crate) witness: Vec<u32>,
     /// What is wrong without any cycle.
@@ -123,6 +125,29 @@ impl<'h> Facts<'h> {
             NONE => self.first[touch.key as usize],
             version => self.next[version as usize],
         }
+    }
+
+    /// The writer of a version, if there is one and it committed.
+    #[inline]
+    pub(crate) fn committed_writer(&self, version: u32) -> Option<u32> {
+        let writer = *self.history.writer.get(version as usize)?;
+        (*self.committed.get(writer as usize)?).then_some(writer)
+    }
+
+    /// Every list that a transaction read, without its own appends at the end. The reader observed the writers
+    /// of all these elements. Each list comes with the number of external reads that precede it.
+    pub(crate) fn observed_lists(&self, reader: u32) -> impl Iterator<Item = (u32, &'h [u32])> {
+        let (history, reads) = (self.history, self.reads.of(reader));
+        let mut external = 0;
+        history.steps(reader).iter().filter_map(move |step| {
+            let What::List { from, length } = step.what else { return None };
+            let list = history.list(from, length);
+            let before = external as u32;
+            let touch = Touch { key: step.key, version: list.last().copied().unwrap_or(NONE) };
+            external += usize::from(reads.get(external) == Some(&touch));
+            let own = list.iter().rev().take_while(|version| history.writer[**version as usize] == reader).count();
+            Some((before, &list[..list.len() - own]))
+        })
     }
 
     /// Counts an anomaly; the first instance of each kind is kept.

@@ -1,10 +1,13 @@
 //! What operations show each step of a cycle.
 
+use std::collections::VecDeque;
+
 use crate::anomaly::{Because, Evidence, Link, Phenomenon};
+use crate::causal::Past;
 use crate::cycles::Cycle;
 use crate::facts::Facts;
 use crate::graph::Why;
-use crate::history::{NONE, What};
+use crate::history::{End, Kind, NONE, What};
 use crate::level::Order;
 use crate::weak::Forced;
 
@@ -62,7 +65,8 @@ fn witness(facts: &Facts<'_>, key: u32, earlier: u32) -> u32 {
 }
 
 fn read(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
-    let mut versions = facts.reads.of(to).iter().map(|read| read.version);
+    let elements = facts.observed_lists(to).flat_map(|(_, list)| list.iter().rev().copied());
+    let mut versions = facts.reads.of(to).iter().map(|read| read.version).chain(elements);
     let version = versions.find(|version| *version != NONE && facts.writer(*version) == from)?;
     Some(Because::Read { version })
 }
@@ -108,10 +112,43 @@ pub(crate) fn name(links: &[Link]) -> (Phenomenon, Order) {
 /// The evidence that a reader saw a writer, and read a key of his as it was before any write.
 pub(crate) fn before_all(facts: &Facts<'_>, reader: u32, writer: u32, key: u32, way: Cycle) -> Evidence {
     let missed = facts.writes.of(writer).iter().find(|write| write.key == key).map_or(NONE, |write| write.version);
+    let way = if facts.history.kind == Kind::ListAppend { through_lists(facts, writer, reader) } else { way };
     let mut links = vec![Link { from: reader, to: writer, because: Because::Missed { seen: NONE, missed } }];
     for (at, (from, why)) in way.iter().enumerate() {
         let to = way.get(at + 1).map_or(reader, |(to, _)| *to);
         links.push(Link { from: *from, to, because: because(facts, &[], *from, to, *why) });
     }
     Evidence::Cycle(links)
+}
+
+/// A path from `writer` to `reader` of session steps and observed list elements. A direct observation is
+/// preferred, then the reader's own session: the weaker levels allow nothing else.
+fn through_lists(facts: &Facts<'_>, writer: u32, reader: u32) -> Cycle {
+    let transactions = &facts.history.transactions;
+    if read(facts, writer, reader).is_some() {
+        return vec![(writer, Why::Read)];
+    }
+    let earlier = transactions[writer as usize];
+    if writer < reader && earlier.session == transactions[reader as usize].session && earlier.end == End::Committed {
+        return vec![(writer, Why::Session)];
+    }
+    // Breadth-first into the past. Each node records the transaction that depends on it, and how.
+    let graph = Past { facts, sessions: true }.graph();
+    let mut successor = vec![(NONE, Why::Via); graph.nodes()];
+    let mut queue = VecDeque::from([reader]);
+    while let Some(node) = queue.pop_front() {
+        for edge in graph.from(node) {
+            if successor[edge.to() as usize].0 == NONE {
+                let is_list = edge.why() == Why::Via;
+                successor[edge.to() as usize] = if is_list { successor[node as usize] } else { (node, edge.why()) };
+                // Only transactions count towards the length of the path.
+                match edge.to() as usize >= transactions.len() {
+                    true => queue.push_front(edge.to()),
+                    false => queue.push_back(edge.to()),
+                }
+            }
+        }
+    }
+    let step = |node: u32| successor.get(node as usize).filter(|_| node != reader).map(|(_, why)| (node, *why));
+    std::iter::successors(step(writer), |(node, _)| step(successor[*node as usize].0)).collect()
 }

@@ -1,6 +1,8 @@
 //! From a long history that was read as numbers to the engine's own: as [`read()`](crate::read()) does it for
 //! operations.
 
+mod versions;
+
 use std::collections::HashMap;
 
 use duress_history::Outcome;
@@ -9,26 +11,29 @@ use duress_history::transactions::{self, NIL, OPEN};
 use crate::history::{Builder, End, Kind, NONE, Reused, Transaction, What};
 use crate::read::{Names, Read, Secret};
 
+use self::versions::Versions;
+
 /// Takes a history that was read as numbers, of lists or of registers. O(micro-operations and elements).
+/// A history in which no commit has a completion entry is untimed: only its sessions order it.
 ///
 /// # Errors
 /// If a key was given a value twice: nobody can tell then who was read.
 pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<'_>, Reused> {
-    let mut builder = Builder::new(kind, true);
+    let timed = history.transactions.iter().any(|it| it.outcome == Outcome::Ok && it.completed != OPEN);
+    let mut builder = Builder::new(kind, timed);
     for _ in &history.keys {
         builder.key();
     }
     builder.elements().resize(history.elements.len(), NONE);
-    let mut versions: HashMap<u64, u32, Secret> =
-        HashMap::with_capacity_and_hasher(history.steps.len() / 2, Secret::new());
+    let mut versions = Versions::new(history);
     let mut values: Vec<u32> = Vec::with_capacity(history.steps.len() / 2);
-    let mut sessions: HashMap<u32, u32> = HashMap::new();
+    let mut sessions: HashMap<u32, u32, Secret> = HashMap::with_hasher(Secret::new());
     for (at, transactions::Transaction { process, invoked, completed, outcome, .. }) in
         history.transactions.iter().enumerate()
     {
         for transactions::Step { key, what } in history.steps(at).iter().copied() {
             let mut version = |builder: &mut Builder, value: u32| {
-                *versions.entry(u64::from(key) << 32 | u64::from(value)).or_insert_with(|| {
+                versions.get_or_insert(key, value, || {
                     values.push(value);
                     builder.version(key)
                 })

@@ -6,6 +6,8 @@
 //! beginning. What nobody read came after that. Registers tell nothing: of theirs all versions are such a
 //! rest.
 
+mod overwrites;
+
 use crate::anomaly::{Evidence, Phenomenon};
 use crate::facts::{Facts, Rows, Tail, Touch, UNREAD};
 use crate::history::{End, History, Kind, NONE, Step, What};
@@ -41,6 +43,7 @@ impl<'h> Facts<'h> {
             next: vec![NONE; history.writer.len()],
             first: vec![NONE; history.keys as usize],
             tails: Vec::new(),
+            positions: Vec::new(),
             witness: Vec::new(),
             anomalies: Vec::new(),
         };
@@ -54,6 +57,10 @@ impl<'h> Facts<'h> {
         }
         pass.touches();
         pass.ends();
+        facts.positions = pass.places;
+        if history.kind == Kind::Register {
+            facts.anomalies.extend(overwrites::write_cycle(&facts));
+        }
         facts
     }
 }

@@ -1,10 +1,12 @@
 //! Confirms what the engine says by looking at the transactions again: steps only, no order of versions, no
 //! graph. Simple on purpose; nothing here is shared with what it confirms.
 
+mod views;
+
 use std::collections::HashMap;
 
 use crate::anomaly::{Anomaly, Because, Evidence, Link, Phenomenon};
-use crate::history::{End, History, Kind, NONE, What};
+use crate::history::{End, History, Kind, NONE, Step, What};
 use crate::level::Order;
 
 /// Why something that was said is not shown by the transactions.
@@ -15,6 +17,21 @@ type Shown = Result<(), Refuted>;
 
 fn require(shown: bool, what: impl FnOnce() -> String) -> Shown {
     if shown { Ok(()) } else { Err(Refuted(what())) }
+}
+
+/// The versions that a step returned, if it is a read with a known result.
+fn returned<'h>(history: &'h History, step: &'h Step) -> Option<&'h [u32]> {
+    match &step.what {
+        What::Read(NONE) => Some(&[]),
+        What::Read(version) => Some(std::slice::from_ref(version)),
+        What::List { from, length } => Some(history.list(*from, *length)),
+        What::Write(_) | What::Unseen => None,
+    }
+}
+
+/// The writer of every version that some steps returned; [`NONE`] for a version without one.
+fn writers<'h>(history: &'h History, steps: &'h [Step]) -> impl Iterator<Item = u32> {
+    steps.iter().filter_map(|step| returned(history, step)).flatten().map(|version| history.writer[*version as usize])
 }
 
 /// Confirms that transactions show an anomaly. O(n) for what transactions of unknown outcome take part in,
@@ -333,7 +350,7 @@ impl Checker<'_> {
             let next = links[(at + 1) % links.len()];
             require(link.to == next.from, || format!("{link:?} doesn't lead to {next:?}"))?;
             require(self.took_effect(link.from), || format!("{} was not committed", link.from))?;
-            self.link(anomaly.phenomenon, link)?;
+            self.link(anomaly, link)?;
         }
         let count = |which: fn(&Because) -> bool| links.iter().filter(|link| which(&link.because)).count();
         let missed = count(|because| matches!(because, Because::Missed { .. }));
@@ -345,6 +362,14 @@ impl Checker<'_> {
             Phenomenon::G1c => missed == 0,
             Phenomenon::GSingle => missed == 1,
             Phenomenon::GNonadjacent => !in_a_row,
+            Phenomenon::NonMonotonicView | Phenomenon::FracturedRead | Phenomenon::CausalityViolation => {
+                links.iter().all(|link| match link.because {
+                    Because::Missed { seen, missed } => {
+                        self.read_despite(anomaly, link.from, link.to, self.history.key_of[missed as usize], seen)
+                    }
+                    _ => true,
+                })
+            }
             _ => true,
         };
         require(fits, || format!("the cycle is no {}", anomaly.name()))?;
@@ -358,11 +383,11 @@ impl Checker<'_> {
         require(fits, || format!("the cycle needs more than {:?}", anomaly.order))
     }
 
-    fn link(&self, phenomenon: Phenomenon, link: &Link) -> Shown {
+    fn link(&self, anomaly: &Anomaly, link: &Link) -> Shown {
         let Link { from, to, because } = *link;
         let key = |version: u32| self.history.key_of[version as usize];
         let shown = match because {
-            Because::Read { version } => self.wrote(from, version) && self.found(to, version),
+            Because::Read { version } => self.wrote(from, version) && self.shows(to, version),
             Because::Missed { seen, missed } => {
                 let fits = |list: &Vec<u32>| list.last().copied().unwrap_or(NONE) == seen && !list.contains(&missed);
                 // What a register held doesn't tell what came later.
@@ -384,6 +409,11 @@ impl Checker<'_> {
                     && key(earlier) == key(later)
                     && match seen_by {
                         NONE => self.history.committed_before(from, to),
+                        reader if self.history.kind == Kind::Register => {
+                            let mut rest =
+                                self.history.steps(to).iter().skip_while(|step| step.what != What::Read(earlier));
+                            reader == to && rest.any(|step| step.what == What::Write(later))
+                        }
                         reader => self.is_committed(reader) && self.lists(reader, key(earlier)).any(|list| fits(&list)),
                     }
             }
@@ -395,7 +425,7 @@ impl Checker<'_> {
                     .steps(from)
                     .iter()
                     .any(|step| step.key == key(version) && matches!(step.what, What::Write(_)));
-                writes_key && self.wrote(to, version) && self.found(by, version) && self.saw(phenomenon, by, from)
+                writes_key && self.wrote(to, version) && self.read_despite(anomaly, by, from, key(version), version)
             }
         };
         require(shown, || format!("{link:?} is not shown"))
@@ -406,29 +436,42 @@ impl Checker<'_> {
         earlier < later && session(earlier) == session(later) && self.is_committed(earlier)
     }
 
-    /// Whether a transaction saw another: directly, or for causality through others.
-    fn saw(&self, phenomenon: Phenomenon, by: u32, writer: u32) -> bool {
-        let mut seen = vec![false; self.history.len()];
-        let mut next = vec![by];
-        while let Some(at) = next.pop() {
-            let mut sources: Vec<u32> = (0..at).filter(|earlier| self.follows(*earlier, at)).collect();
-            for step in self.history.steps(at) {
-                let version = match step.what {
-                    What::Read(version) => version,
-                    What::List { from, length } => self.history.list(from, length).last().copied().unwrap_or(NONE),
-                    What::Write(_) | What::Unseen => NONE,
-                };
-                sources.extend(self.history.writer.get(version as usize));
+    /// Whether `reader` found `version` at `key` in a read to which the anomaly's level makes `writer` visible.
+    fn read_despite(&self, anomaly: &Anomaly, reader: u32, writer: u32, key: u32, version: u32) -> bool {
+        let steps = self.history.steps(reader);
+        let is_the_read = |step: &Step| {
+            step.key == key && returned(self.history, step).is_some_and(|all| *all.last().unwrap_or(&NONE) == version)
+        };
+        let Some(at) = steps.iter().rposition(is_the_read) else { return false };
+        let observes = |steps: &[Step]| writers(self.history, steps).any(|other| other == writer);
+        match anomaly.phenomenon {
+            Phenomenon::NonMonotonicView => observes(&steps[..=at]),
+            Phenomenon::FracturedRead => {
+                observes(steps) || (anomaly.order == Order::Session && self.follows(writer, reader))
             }
-            if sources.contains(&writer) {
-                return true;
-            }
-            if phenomenon == Phenomenon::CausalityViolation {
-                let new = sources.into_iter().filter(|source| *source != NONE);
-                next.extend(new.filter(|source| !std::mem::replace(&mut seen[*source as usize], true)));
+            _ => self.causally_precedes(writer, reader),
+        }
+    }
+
+    /// Whether a chain of observations and session steps leads from `earlier` to `later`.
+    fn causally_precedes(&self, earlier: u32, later: u32) -> bool {
+        let mut previous = vec![NONE; self.history.len()];
+        let mut last = vec![NONE; self.history.sessions as usize];
+        for (at, transaction) in self.history.transactions.iter().enumerate() {
+            previous[at] = last[transaction.session as usize];
+            if transaction.end == End::Committed {
+                last[transaction.session as usize] = at as u32;
             }
         }
-        false
+        let mut reached = vec![false; self.history.len()];
+        let mut next = vec![later];
+        while let Some(at) = next.pop() {
+            let sources = writers(self.history, self.history.steps(at)).chain([previous[at as usize]]);
+            next.extend(
+                sources.filter(|source| *source != NONE && !std::mem::replace(&mut reached[*source as usize], true)),
+            );
+        }
+        reached[earlier as usize]
     }
 
     fn read(&self, phenomenon: Phenomenon, reader: u32, version: u32) -> Shown {

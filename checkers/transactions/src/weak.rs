@@ -6,13 +6,21 @@
 //! OOPSLA 2019, §3). Which pairs suffice, and that finding them takes O(n^1.5) for the views, O(n ·
 //! sessions) for causality, is from Møldrup and Pavlogiannis, *AWDIT: An optimal weak database isolation
 //! tester*, PLDI 2025, §3 to §5.
+//!
+//! A register read observes one writer. A list read observes the writer of every element, including the
+//! elements in front of the reader's own appends.
+
+mod deadline;
 
 use std::time::Instant;
 
 use crate::components::Components;
 use crate::facts::{Dependencies, Facts, Touch};
 use crate::graph::{Edges, Graph, Mask, Why};
-use crate::history::{End, NONE};
+use crate::history::{End, History, Kind, NONE};
+use crate::level::Level;
+
+pub(crate) use self::deadline::Deadline;
 
 /// A level of these, without the order that it asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,22 +73,54 @@ impl Edges for All<'_, '_, '_> {
     }
 }
 
+impl History {
+    /// Whether the history provably satisfies [`Level::Causal`], [`Level::CursorStability`] or a level that they
+    /// imply. Cheaper than [`check_levels`](crate::check_levels), because it explains nothing. `false` proves
+    /// nothing: it is also the answer for stronger levels and after the deadline.
+    pub fn satisfies(&self, level: Level, until: Option<Instant>) -> bool {
+        proves(&Facts::new(self), level, until)
+    }
+}
+
+/// [`History::satisfies`] for facts that are already collected.
+pub(crate) fn proves(facts: &Facts<'_>, level: Level, until: Option<Instant>) -> bool {
+    let implied = level.implied();
+    if facts.anomalies.iter().any(|anomaly| implied.has(anomaly.level())) {
+        return false;
+    }
+    let outcome = match level {
+        Level::ReadUncommitted | Level::ReadCommitted | Level::CursorStability => order(facts, false, Vec::new()),
+        Level::MonotonicAtomicView => decide(facts, View::Monotonic, false, until),
+        Level::SessionMonotonicAtomicView => decide(facts, View::Monotonic, true, until),
+        Level::ReadAtomic => decide(facts, View::Atomic, false, until),
+        Level::SessionReadAtomic => decide(facts, View::Atomic, true, until),
+        Level::Causal => decide(facts, View::Causal, true, until),
+        _ => return false,
+    };
+    matches!(outcome, Outcome::Holds)
+}
+
 /// Decides a level. `sessions`: whether each sees its own transactions in order.
 pub(crate) fn decide(facts: &Facts<'_>, view: View, sessions: bool, until: Option<Instant>) -> Outcome {
-    let mut search = Search { facts, forced: Vec::new(), until };
+    let mut search = Search { facts, forced: Vec::new(), deadline: Deadline::new(until) };
     let found = match view {
         View::Monotonic => search.views(true),
         View::Atomic => search.views(false).and_then(|()| if sessions { search.own() } else { Ok(()) }),
         View::Causal => search.causal(),
     };
-    if let Err(outcome) = found {
-        return outcome;
+    match found {
+        Ok(()) => order(facts, sessions, search.forced),
+        Err(outcome) => outcome,
     }
-    let all = All { known: &Dependencies(facts), sessions, forced: &search.forced };
+}
+
+/// Checks that one commit order can contain both the known and the forced edges.
+fn order(facts: &Facts<'_>, sessions: bool, forced: Vec<Forced>) -> Outcome {
+    let all = All { known: &Dependencies(facts), sessions, forced: &forced };
     let graph = Graph::new(facts.history.len(), &all);
     match Components::new(&graph, EVERY, None).cycles {
         0 => Outcome::Holds,
-        _ => Outcome::Cyclic { graph, forced: search.forced },
+        _ => Outcome::Cyclic { graph, forced },
     }
 }
 
@@ -90,7 +130,7 @@ pub(crate) const EVERY: Mask = Mask::of(&[Why::Write, Why::Read, Why::Session, W
 struct Search<'f, 'h> {
     facts: &'f Facts<'h>,
     forced: Vec<Forced>,
-    until: Option<Instant>,
+    deadline: Deadline,
 }
 
 /// Where a transaction reads a key next.
@@ -101,22 +141,44 @@ struct Place {
 }
 
 impl Search<'_, '_> {
-    fn in_time(&self, transaction: u32) -> Result<(), Outcome> {
-        match self.until {
-            Some(until) if transaction.is_multiple_of(4096) && Instant::now() >= until => Err(Outcome::OutOfTime),
-            _ => Ok(()),
-        }
-    }
-
-    /// `reader` saw `writer`, who wrote the key of what it read.
+    /// Records that `reader` observed `writer`, which wrote version `written` of the key of `read`.
     #[inline]
-    fn force(&mut self, writer: u32, reader: u32, read: Touch) -> Result<(), Outcome> {
+    fn force(&mut self, writer: u32, written: u32, reader: u32, read: Touch) -> Result<(), Outcome> {
+        let facts = self.facts;
         if read.version == NONE {
             return Err(Outcome::Missed { reader, writer, key: read.key });
         }
-        let to = self.facts.writer(read.version);
-        if to != writer && self.facts.committed[to as usize] {
+        // A list that contains the write already orders the two transactions.
+        let position = |version: u32| facts.positions[version as usize];
+        if facts.history.kind == Kind::ListAppend && position(written) <= position(read.version) {
+            return Ok(());
+        }
+        if let Some(to) = facts.committed_writer(read.version).filter(|to| *to != writer) {
             self.forced.push(Forced { from: writer, to, by: reader, version: read.version });
+        }
+        Ok(())
+    }
+
+    /// Lists the transactions that `reader` observed, in order, each with the index of the first external read
+    /// that must reflect it. `last_reader` marks the writers that are already listed.
+    fn sources(&mut self, reader: u32, last_reader: &mut [u32], sources: &mut Vec<(u32, u32)>) -> Result<(), Outcome> {
+        let facts = self.facts;
+        sources.clear();
+        let mut observe = |version: u32, at: u32| {
+            if let Some(writer) = facts.committed_writer(version).filter(|writer| *writer != reader)
+                && std::mem::replace(&mut last_reader[writer as usize], reader) != reader
+            {
+                sources.push((writer, at));
+            }
+        };
+        match facts.history.kind {
+            Kind::Register => facts.reads.of(reader).iter().zip(0..).for_each(|(read, at)| observe(read.version, at)),
+            Kind::ListAppend => {
+                for (at, list) in facts.observed_lists(reader) {
+                    self.deadline.spend(list.len())?;
+                    list.iter().for_each(|version| observe(*version, at));
+                }
+            }
         }
         Ok(())
     }
@@ -127,24 +189,22 @@ impl Search<'_, '_> {
         let mut places = vec![Place { transaction: NONE, at: NONE }; facts.history.keys as usize];
         let mut others: Vec<u32> = Vec::new();
         let mut sources: Vec<(u32, u32)> = Vec::new();
+        let mut last_reader = vec![NONE; facts.history.len()];
+        // A single register read cannot contradict itself.
+        let min_reads = if facts.history.kind == Kind::Register { 2 } else { 1 };
         for reader in 0..facts.history.len() as u32 {
-            self.in_time(reader)?;
             let reads = facts.reads.of(reader);
-            if reads.len() < 2 {
+            self.deadline.spend(reads.len())?;
+            if reads.len() < min_reads {
                 continue;
             }
-            // Where each transaction was seen first, the last one in front.
-            sources.clear();
-            let written = reads.iter().enumerate().filter(|(_, read)| read.version != NONE);
-            sources.extend(written.map(|(at, read)| (facts.writer(read.version), at as u32)));
-            sources.sort_unstable();
-            sources.dedup_by_key(|(writer, _)| *writer);
-            sources.retain(|(writer, _)| facts.committed[*writer as usize]);
-            sources.sort_unstable_by_key(|(_, at)| std::cmp::Reverse(*at));
+            self.sources(reader, &mut last_reader, &mut sources)?;
+            if from_then_on {
+                sources.retain(|(_, at)| (*at as usize) < reads.len());
+            }
             // From the last read to the first: for each the next one of its key that found something else.
             others.clear();
             others.resize(reads.len(), NONE);
-            let mut next_source = 0;
             for (at, read) in reads.iter().enumerate().rev() {
                 let place = &mut places[read.key as usize];
                 if place.transaction == reader {
@@ -152,9 +212,8 @@ impl Search<'_, '_> {
                     others[at] = if reads[next].version == read.version { others[next] } else { place.at };
                 }
                 *place = Place { transaction: reader, at: at as u32 };
-                if from_then_on && sources.get(next_source).is_some_and(|(_, seen)| *seen == at as u32) {
-                    self.seen(reader, sources[next_source].0, &reads[at..], at as u32, &places, &others)?;
-                    next_source += 1;
+                while let Some((writer, _)) = sources.pop_if(|(_, seen)| from_then_on && *seen == at as u32) {
+                    self.seen(reader, writer, &reads[at..], at as u32, &places, &others)?;
                 }
             }
             if !from_then_on {
@@ -178,28 +237,29 @@ impl Search<'_, '_> {
         others: &[u32],
     ) -> Result<(), Outcome> {
         let facts = self.facts;
-        let mut shared = |at: u32| {
+        let writes = facts.writes.of(writer);
+        self.deadline.spend(writes.len().min(reads.len()))?;
+        let mut shared = |at: u32, written: u32| {
             let read = reads[(at - first) as usize];
             let own = read.version != NONE && facts.writer(read.version) == writer;
             match if own { others[at as usize] } else { at } {
                 NONE => Ok(()),
-                other => self.force(writer, reader, reads[(other - first) as usize]),
+                other => self.force(writer, written, reader, reads[(other - first) as usize]),
             }
         };
-        let writes = facts.writes.of(writer);
         if writes.len() <= reads.len() * 4 {
             for write in writes {
                 let place = places[write.key as usize];
                 if place.transaction == reader {
-                    shared(place.at)?;
+                    shared(place.at, write.version)?;
                 }
             }
             return Ok(());
         }
         for (at, read) in (first..).zip(reads) {
             let is_first = places[read.key as usize].at == at;
-            if is_first && writes.binary_search_by_key(&read.key, |write| write.key).is_ok() {
-                shared(at)?;
+            if is_first && let Ok(found) = writes.binary_search_by_key(&read.key, |write| write.key) {
+                shared(at, writes[found].version)?;
             }
         }
         Ok(())
@@ -211,19 +271,20 @@ impl Search<'_, '_> {
         let history = facts.history;
         let mut order: Vec<u32> = (0..history.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
         order.sort_by_key(|at| history.transactions[*at as usize].session);
-        // key → session, and its last writer
-        let mut last = vec![(NONE, NONE); history.keys as usize];
+        // key → session, its last writer, and the version written
+        let mut last = vec![(NONE, NONE, NONE); history.keys as usize];
         for transaction in order {
             let Some(circumstances) = history.transactions.get(transaction as usize) else { continue };
+            self.deadline.spend(facts.reads.of(transaction).len())?;
             for read in facts.reads.of(transaction) {
-                let (session, writer) = last[read.key as usize];
+                let (session, writer, written) = last[read.key as usize];
                 if session == circumstances.session {
-                    self.force(writer, transaction, *read)?;
+                    self.force(writer, written, transaction, *read)?;
                 }
             }
             if circumstances.end == End::Committed {
                 for write in facts.writes.of(transaction) {
-                    last[write.key as usize] = (circumstances.session, transaction);
+                    last[write.key as usize] = (circumstances.session, transaction, write.version);
                 }
             }
         }
@@ -232,7 +293,7 @@ impl Search<'_, '_> {
 
     /// Who sees a transaction sees all that it could have seen.
     fn causal(&mut self) -> Result<(), Outcome> {
-        crate::causal::force(self.facts, self.until, |writer, reader, read| {
+        crate::causal::force(self.facts, &mut self.deadline, |writer, reader, read| {
             if read.version == NONE {
                 return Err(Outcome::Missed { reader, writer, key: read.key });
             }

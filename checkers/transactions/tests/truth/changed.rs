@@ -158,7 +158,12 @@ fn commit_timestamps_tell_as_much_of_registers_as_lists_do() {
         };
         let (lists, registers) = (judged(Kind::ListAppend, true), judged(Kind::Register, true));
         assert_eq!(registers.holds.or(registers.violated), Levels::ALL, "seed {seed}");
-        assert_eq!(levels(&lists), levels(&registers), "seed {seed}: {:?} {:?}", lists.anomalies, registers.anomalies);
+        for level in Level::ALL {
+            // A list read observes more transactions than a register read, which matters only to the views.
+            let same = lists.holds.has(level) == registers.holds.has(level);
+            let stricter = crate::views::VIEWS.contains(&level) && lists.violated.has(level);
+            assert!(same || stricter, "seed {seed}, {level}: {:?} {:?}", lists.anomalies, registers.anomalies);
+        }
         let guessed = judged(Kind::Register, false);
         assert!(guessed.violated.iter().all(|level| registers.violated.has(level)), "seed {seed}");
     }

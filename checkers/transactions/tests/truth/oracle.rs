@@ -1,55 +1,79 @@
-//! Every level by its definition, on tiny histories: all orders of the transactions are tried. Nothing here
-//! is shared with the engine but the history's form.
+//! Every level by its definition, on tiny histories. Only the history's representation is shared with the engine.
+//!
+//! A level holds if some commit order satisfies its axioms, and all commit orders are tried.
+//!
+//! - Read uncommitted, read committed, cursor stability: Adya, *Weak Consistency*, 1999, chapters 3 and 4.
+//! - Monotonic atomic view to causal: Biswas and Enea, OOPSLA 2019, §2.2. Each level defines the transactions that
+//!   are visible to a read, and the read must reflect all of them.
+//! - Consistent view and above: Cerone, Bernardi and Gotsman, CONCUR 2015, §3 (NOCONFLICT, TRANSVIS, PREFIX).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_transactions::{End, History, Kind, Level, Levels, NONE, What};
+use duress_transactions::{End, History, Kind, Level, Levels, NONE, Order, What};
 
-/// Who was read, of which key: a transaction or, as `None`, the state before any write.
-#[derive(Clone, Debug)]
-struct Seen {
-    key: u32,
-    source: Option<usize>,
+/// A set of transactions, one bit each.
+type Set = u32;
+
+fn set(transactions: impl IntoIterator<Item = usize>) -> Set {
+    transactions.into_iter().fold(0, |set, transaction| set | 1 << transaction)
 }
 
-#[derive(Clone, Debug, Default)]
-struct Txn {
-    session: u32,
-    invoked: u32,
-    completed: u32,
-    certain: bool,
-    /// External reads, in order.
-    reads: Vec<Seen>,
-    /// What was written to each key, in order.
-    writes: BTreeMap<u32, Vec<u32>>,
-    /// Of keys that were read and then written, the last read before that.
-    updates: Vec<Seen>,
+fn has(set: Set, transaction: usize) -> bool {
+    set & 1 << transaction != 0
+}
+
+/// A read by a committed transaction.
+struct Read {
+    reader: usize,
+    key: u32,
+    /// The versions returned: a list's elements, or at most one for a register.
+    returned: Vec<u32>,
+    /// The other transactions that wrote any of those versions.
+    observed: Set,
+    /// The reader's writes of the key before this read.
+    own: Vec<u32>,
+    /// Whether the reader writes the key after this read.
+    overwritten: bool,
+}
+
+struct Oracle<'h> {
+    history: &'h History,
+    /// In program order within each reader.
+    reads: Vec<Read>,
+    /// Per transaction and key: the versions written, in program order.
+    writes: Vec<BTreeMap<u32, Vec<u32>>>,
 }
 
 /// The levels that hold.
 pub(crate) fn levels(history: &History) -> Levels {
-    let Some(view) = View::new(history) else { return Levels::default() };
+    let oracle = Oracle::new(history);
+    if !oracle.reads.iter().all(|read| oracle.is_well_formed(read)) {
+        return Levels::default();
+    }
+    let clean = oracle.reads.iter().all(|read| oracle.is_clean(read));
     let mut holds = Levels::default();
-    // Cursors are about each key by itself.
-    let mut steady: BTreeSet<u32> = BTreeSet::new();
-    let unknown: Vec<usize> = (0..view.txns.len()).filter(|at| !view.txns[*at].certain).collect();
-    let certain: Vec<usize> = (0..view.txns.len()).filter(|at| view.txns[*at].certain).collect();
-    for chosen in 0..1u32 << unknown.len() {
-        let mut some = certain.clone();
-        some.extend(unknown.iter().enumerate().filter(|(bit, _)| chosen & (1 << bit) != 0).map(|(_, at)| *at));
-        permutations(&mut some, 0, &mut |order| {
-            for level in Level::ALL.into_iter().filter(|level| !holds.has(*level)).collect::<Vec<_>>() {
-                if level != Level::CursorStability && view.holds(level, order) {
+    // Cursor stability constrains each key separately, so each may have its own order.
+    let mut stable_keys = BTreeSet::new();
+    permutations(&mut oracle.committed(), 0, &mut |order| {
+        if !holds.has(Level::ReadUncommitted) && oracle.orders_writes(order) {
+            holds = holds.or(Levels::of(Level::ReadUncommitted));
+        }
+        if !clean {
+            return;
+        }
+        stable_keys.extend((0..history.keys).filter(|key| oracle.loses_no_update(*key, order)));
+        if oracle.reads.iter().all(|read| oracle.reads_the_past(read, order)) {
+            for level in Level::ALL {
+                if !holds.has(level) && oracle.satisfies(level, order) {
                     holds = holds.or(Levels::of(level));
                 }
             }
-            steady.extend((0..history.keys).filter(|key| view.steady(*key, order)));
-        });
+        }
+    });
+    if holds.has(Level::ReadCommitted) && stable_keys.len() == history.keys as usize {
+        holds = holds.or(Levels::of(Level::CursorStability));
     }
-    match holds.has(Level::ReadCommitted) && steady.len() == history.keys as usize {
-        true => holds.or(Levels::of(Level::CursorStability)),
-        false => holds,
-    }
+    holds
 }
 
 fn permutations(items: &mut Vec<usize>, from: usize, each: &mut dyn FnMut(&[usize])) {
@@ -63,36 +87,22 @@ fn permutations(items: &mut Vec<usize>, from: usize, each: &mut dyn FnMut(&[usiz
     }
 }
 
-struct View {
-    txns: Vec<Txn>,
-    /// A read of a value that nobody may see at read committed.
-    dirty: bool,
-    /// The lists that were read, by key, aborted elements left out.
-    lists: Vec<(u32, Vec<u32>)>,
-    writer: Vec<u32>,
+/// The transactions that commit before one.
+fn prefix(order: &[usize], transaction: usize) -> &[usize] {
+    &order[..order.iter().position(|other| *other == transaction).expect("the transaction is committed")]
 }
 
-impl View {
-    /// `None` if a value was read that nobody wrote, or an element twice.
-    fn new(history: &History) -> Option<View> {
-        let mut view = View { txns: Vec::new(), dirty: false, lists: Vec::new(), writer: history.writer.clone() };
-        let aborted = |writer: u32| history.transactions[writer as usize].end == End::Aborted;
-        for (at, circumstances) in history.transactions.iter().enumerate() {
-            let mut txn = Txn {
-                session: circumstances.session,
-                invoked: circumstances.invoked,
-                completed: circumstances.completed,
-                certain: circumstances.end == End::Committed,
-                ..Txn::default()
-            };
-            let mut last: BTreeMap<u32, Seen> = BTreeMap::new();
-            for step in history.steps(at as u32) {
-                let list = match step.what {
+impl<'h> Oracle<'h> {
+    fn new(history: &'h History) -> Oracle<'h> {
+        let mut oracle = Oracle { history, reads: Vec::new(), writes: vec![BTreeMap::new(); history.len()] };
+        for reader in 0..history.len() {
+            for step in history.steps(reader as u32) {
+                let key = step.key;
+                let returned = match step.what {
                     What::Write(version) => {
-                        if let Some(seen) = last.get(&step.key).filter(|_| !txn.writes.contains_key(&step.key)) {
-                            txn.updates.push(seen.clone());
-                        }
-                        txn.writes.entry(step.key).or_default().push(version);
+                        oracle.writes[reader].entry(key).or_default().push(version);
+                        let earlier = oracle.reads.iter_mut().filter(|read| (read.reader, read.key) == (reader, key));
+                        earlier.for_each(|read| read.overwritten = true);
                         continue;
                     }
                     What::Unseen => continue,
@@ -100,222 +110,177 @@ impl View {
                     What::Read(version) => vec![version],
                     What::List { from, length } => history.list(from, length).to_vec(),
                 };
-                if !txn.certain {
-                    continue;
-                }
-                if list.iter().any(|version| history.writer[*version as usize] == NONE) {
-                    return None;
-                }
-                if list.iter().collect::<BTreeSet<_>>().len() < list.len() {
-                    return None;
-                }
-                view.dirty |= list.iter().any(|version| aborted(history.writer[*version as usize]));
-                let clean = list.iter().copied().filter(|version| !aborted(history.writer[*version as usize]));
-                if history.kind == Kind::ListAppend {
-                    view.lists.push((step.key, clean.collect()));
-                }
-                if let Some(own) = txn.writes.get(&step.key) {
-                    view.dirty |= list.last() != own.last();
-                    continue;
-                }
-                let source = list.last().map(|version| history.writer[*version as usize] as usize);
-                view.dirty |= source == Some(at);
-                let seen = Seen { key: step.key, source };
-                last.insert(step.key, seen.clone());
-                txn.reads.push(seen);
-            }
-            if circumstances.end == End::Aborted {
-                // Nothing of it counts; it stays so that numbers are those of the history.
-                txn = Txn { certain: false, session: NONE, ..Txn::default() };
-            }
-            view.txns.push(txn);
-        }
-        // Who read something that was replaced in its own transaction.
-        for step in (0..history.len() as u32)
-            .flat_map(|at| history.steps(at).iter().map(move |step| (at, *step)).collect::<Vec<_>>())
-        {
-            let (reader, step) = step;
-            let version = match step.what {
-                What::Read(version) => version,
-                What::List { from, length } => history.list(from, length).last().copied().unwrap_or(NONE),
-                _ => NONE,
-            };
-            if version != NONE {
-                let writer = history.writer[version as usize];
-                let last = history.steps(writer).iter().rev().find_map(|other| match other.what {
-                    What::Write(last) if other.key == step.key => Some(last),
-                    _ => None,
-                });
-                view.dirty |= writer != reader && last != Some(version);
+                let writers = returned.iter().map(|version| oracle.writer(*version));
+                let observed = set(writers.filter(|writer| *writer != reader && *writer != NONE as usize));
+                let own = oracle.written(reader, key).to_vec();
+                oracle.reads.push(Read { reader, key, returned, observed, own, overwritten: false });
             }
         }
-        Some(view)
+        oracle
     }
 
-    fn holds(&self, level: Level, order: &[usize]) -> bool {
-        let place = |txn: usize| order.iter().position(|other| *other == txn);
-        if level == Level::ReadUncommitted {
-            return self.interleaved(order);
-        }
-        if self.dirty || !self.whole(order) {
-            return false;
-        }
-        // Information flows along the order.
-        for (at, txn) in order.iter().enumerate() {
-            for read in &self.txns[*txn].reads {
-                if read.source.is_some_and(|source| place(source).is_none_or(|place| place >= at)) {
-                    return false;
-                }
-            }
-        }
-        let sessions =
-            |a: usize, b: usize| a < b && self.txns[a].session == self.txns[b].session && self.txns[a].certain;
-        let time = |a: usize, b: usize| self.txns[a].certain && self.txns[a].completed < self.txns[b].invoked;
-        let nothing = |_: usize, _: usize| false;
-        use Level::*;
-        match level {
-            ReadUncommitted | ReadCommitted | CursorStability => true,
-            MonotonicAtomicView => self.view(order, &nothing, true),
-            SessionMonotonicAtomicView => self.view(order, &sessions, true),
-            ReadAtomic => self.view(order, &nothing, false),
-            SessionReadAtomic => self.view(order, &sessions, false),
-            Causal => self.closed(order, &sessions, false),
-            ConsistentView => self.closed(order, &nothing, true),
-            ParallelSnapshotIsolation => self.closed(order, &sessions, true),
-            SnapshotIsolation => self.snapshots(order, &nothing),
-            SessionSnapshotIsolation => self.snapshots(order, &sessions),
-            StrongSnapshotIsolation => self.snapshots(order, &time),
-            Serializable => self.serial(order, &nothing),
-            SessionSerializable => self.serial(order, &sessions),
-            StrictSerializable => self.serial(order, &time),
-        }
+    fn writer(&self, version: u32) -> usize {
+        self.history.writer[version as usize] as usize
     }
 
-    /// Whether the longest list of each key, which tells its order, has the elements of each transaction
-    /// together and in the order.
-    fn interleaved(&self, order: &[usize]) -> bool {
-        let mut longest: BTreeMap<u32, &Vec<u32>> = BTreeMap::new();
-        for (key, list) in &self.lists {
-            let known = longest.entry(*key).or_insert(list);
-            if list.len() > known.len() {
-                *known = list;
-            }
-        }
-        longest.into_iter().all(|(key, list)| {
-            let writer = |version: &u32| self.writer[*version as usize] as usize;
-            // What nobody read came later, as it was at the end of its transaction.
-            let all = order.iter().filter_map(|txn| self.txns[*txn].writes.get(&key)?.last());
-            let unread = all.filter(|version| !list.contains(version));
-            let places: Vec<Option<usize>> =
-                list.iter().chain(unread).map(|version| order.iter().position(|txn| *txn == writer(version))).collect();
-            places.iter().all(Option::is_some) && places.is_sorted()
-        })
+    fn written(&self, transaction: usize, key: u32) -> &[u32] {
+        self.writes[transaction].get(&key).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether, in this order of a key's writes, nobody came between a read of it and the reader's write.
-    fn steady(&self, key: u32, order: &[usize]) -> bool {
-        let writers: Vec<usize> =
-            order.iter().copied().filter(|txn| self.txns[*txn].writes.contains_key(&key)).collect();
-        let lists = self.lists.iter().filter(|(other, _)| *other == key);
-        let appended: Vec<u32> = writers.iter().flat_map(|txn| self.txns[*txn].writes[&key].clone()).collect();
-        lists.into_iter().all(|(_, list)| appended.starts_with(list))
-            && writers.iter().enumerate().all(|(at, txn)| {
-                let updates = self.txns[*txn].updates.iter().filter(|seen| seen.key == key);
-                updates.into_iter().all(|seen| seen.source == at.checked_sub(1).map(|before| writers[before]))
-            })
+    fn end(&self, transaction: usize) -> End {
+        self.history.transactions[transaction].end
     }
 
-    /// Whether every list is what the transactions of the order left, up to some point.
-    fn whole(&self, order: &[usize]) -> bool {
-        self.lists.iter().all(|(key, list)| {
-            let appended = order.iter().filter_map(|txn| self.txns[*txn].writes.get(key));
-            appended.flatten().copied().collect::<Vec<u32>>().starts_with(list)
-        })
-    }
-
-    /// Who saw a transaction (ever, or from then on) reads nothing that is older.
-    fn view(&self, order: &[usize], before: &dyn Fn(usize, usize) -> bool, from_then_on: bool) -> bool {
-        let place = |txn: usize| order.iter().position(|other| *other == txn);
-        // The order is one of sessions, too.
-        if order.iter().enumerate().any(|(at, txn)| order[..at].iter().any(|earlier| before(*txn, *earlier))) {
-            return false;
-        }
-        order.iter().all(|txn| {
-            let reads = &self.txns[*txn].reads;
-            reads.iter().enumerate().all(|(at, read)| {
-                let seen = if from_then_on { &reads[..at] } else { &reads[..] };
-                let mut visible: Vec<usize> = seen.iter().filter_map(|seen| seen.source).collect();
-                if !from_then_on {
-                    visible.extend(order.iter().filter(|other| before(**other, *txn)));
-                }
-                let from = read.source.and_then(place);
-                visible
-                    .into_iter()
-                    .filter(|other| self.txns[*other].writes.contains_key(&read.key))
-                    .all(|other| place(other) <= from)
-            })
-        })
-    }
-
-    /// Who depends on a transaction, through others too, reads nothing that is older.
-    fn closed(&self, order: &[usize], before: &dyn Fn(usize, usize) -> bool, writes: bool) -> bool {
-        let place = |txn: usize| order.iter().position(|other| *other == txn);
-        let direct = |a: usize, b: usize| {
-            let reads = self.txns[b].reads.iter().any(|read| read.source == Some(a));
-            let overwrites = writes
-                && place(a) < place(b)
-                && self.txns[a].writes.keys().any(|key| self.txns[b].writes.contains_key(key));
-            reads || overwrites || before(a, b)
+    /// An indeterminate transaction committed if it was observed. Otherwise it may as well have aborted.
+    fn committed(&self) -> Vec<usize> {
+        let committed = |at: &usize| match self.end(*at) {
+            End::Committed => true,
+            End::Aborted => false,
+            End::Unknown => self.reads.iter().any(|read| has(read.observed, *at)),
         };
-        let mut reaches: BTreeSet<(usize, usize)> = BTreeSet::new();
-        for a in order {
-            reaches.extend(order.iter().filter(|b| a != *b && direct(*a, **b)).map(|b| (*a, *b)));
+        (0..self.history.len()).filter(committed).collect()
+    }
+
+    fn reads_of(&self, reader: usize) -> impl Iterator<Item = &Read> {
+        self.reads.iter().filter(move |read| read.reader == reader)
+    }
+
+    /// Every version returned was written, and is returned once.
+    fn is_well_formed(&self, read: &Read) -> bool {
+        let distinct: BTreeSet<&u32> = read.returned.iter().collect();
+        distinct.len() == read.returned.len() && distinct.iter().all(|version| self.writer(**version) != NONE as usize)
+    }
+
+    /// No G1a, no G1b, and the read ends with the reader's latest write if there is one (INT).
+    fn is_clean(&self, read: &Read) -> bool {
+        read.returned.iter().all(|version| self.end(self.writer(*version)) != End::Aborted)
+            && match (read.own.last(), read.returned.last()) {
+                (None, None) => true,
+                (None, Some(last)) => self.writer(*last) != read.reader && self.is_final(*last, read.key),
+                (own, last) => own == last,
+            }
+    }
+
+    fn is_final(&self, version: u32, key: u32) -> bool {
+        self.written(self.writer(version), key).last() == Some(&version)
+    }
+
+    /// No G0: the commit order contains the version order of every key, as far as reads reveal it.
+    fn orders_writes(&self, order: &[usize]) -> bool {
+        let position = |version: &u32| order.iter().position(|other| *other == self.writer(*version));
+        if self.history.kind == Kind::Register {
+            // A version that a transaction read precedes the version that it writes afterwards.
+            return self.reads.iter().filter(|read| read.overwritten).all(|read| {
+                let installed = read.returned.iter().filter(|version| self.is_final(**version, read.key));
+                installed.filter_map(position).all(|at| at <= prefix(order, read.reader).len())
+            });
         }
-        for middle in order {
-            for a in order {
-                for b in order {
-                    if reaches.contains(&(*a, *middle)) && reaches.contains(&(*middle, *b)) {
-                        reaches.insert((*a, *b));
-                    }
+        (0..self.history.keys).all(|key| {
+            // The first of the longest lists is the version order. Appends that it lacks came later.
+            let lists = self.reads.iter().rev().filter(|read| read.key == key).map(|read| &read.returned);
+            let Some(longest) = lists.max_by_key(|list| list.len()) else { return true };
+            let finals = order.iter().filter_map(|transaction| self.written(*transaction, key).last());
+            longest.iter().chain(finals.filter(|version| !longest.contains(version))).filter_map(position).is_sorted()
+        })
+    }
+
+    /// All versions of a key that some transactions write, in their order.
+    fn log(&self, transactions: &[usize], key: u32) -> Vec<u32> {
+        transactions.iter().flat_map(|transaction| self.written(*transaction, key)).copied().collect()
+    }
+
+    /// Whether a read returns the state that some transactions leave, with the reader's own writes on top.
+    fn returns_state(&self, read: &Read, transactions: &[usize]) -> bool {
+        let state = [self.log(transactions, read.key), read.own.clone()].concat();
+        match self.history.kind {
+            Kind::ListAppend => state == read.returned,
+            Kind::Register => state.last() == read.returned.last(),
+        }
+    }
+
+    /// No G1c: the read returns a state from before the reader's commit. An append takes its place in the list
+    /// at once, so a read behind one shows every earlier append.
+    fn reads_the_past(&self, read: &Read, order: &[usize]) -> bool {
+        let past = prefix(order, read.reader);
+        let oldest = if read.own.is_empty() { 0 } else { past.len() };
+        (oldest..=past.len()).any(|length| self.returns_state(read, &past[..length]))
+    }
+
+    /// No other write of the key comes between a transaction's first write and its last read before that.
+    fn loses_no_update(&self, key: u32, order: &[usize]) -> bool {
+        let log = self.log(order, key);
+        let mut lists = self.reads.iter().filter(|read| read.key == key && self.history.kind == Kind::ListAppend);
+        lists.all(|read| log.starts_with(&read.returned))
+            && order.iter().all(|reader| {
+                let cursor = self.reads_of(*reader).filter(|read| read.key == key && read.own.is_empty()).last();
+                cursor.is_none_or(|read| !read.overwritten || self.returns_state(read, prefix(order, *reader)))
+            })
+    }
+
+    /// The transactions that session order or real time puts before one.
+    fn predecessors(&self, required: Order, later: usize) -> Set {
+        let all = &self.history.transactions;
+        let precedes = |earlier: &usize| match required {
+            Order::Free => false,
+            Order::Session => *earlier < later && all[*earlier].session == all[later].session,
+            Order::RealTime => all[*earlier].completed < all[later].invoked,
+        };
+        set((0..all.len()).filter(|earlier| self.end(*earlier) == End::Committed).filter(precedes))
+    }
+
+    /// The earlier transactions that write a key that this one writes.
+    fn conflicts(&self, order: &[usize], later: usize) -> Set {
+        let conflicts = |earlier: &usize| self.writes[*earlier].keys().any(|key| self.writes[later].contains_key(key));
+        set(prefix(order, later).iter().copied().filter(conflicts))
+    }
+
+    /// EXT: the read returns a state that includes every visible transaction that wrote its key.
+    fn reflects(&self, read: &Read, visible: Set, order: &[usize]) -> bool {
+        let past = prefix(order, read.reader);
+        let last = past.iter().rposition(|other| has(visible, *other) && !self.written(*other, read.key).is_empty());
+        (last.map_or(0, |last| last + 1)..=past.len()).any(|length| self.returns_state(read, &past[..length]))
+    }
+
+    /// Whether a commit order without G0 and G1 satisfies a level above read committed.
+    fn satisfies(&self, level: Level, order: &[usize]) -> bool {
+        use Level::*;
+        // Per transaction: everything that is transitively visible to it.
+        let mut closure: Vec<Set> = vec![0; self.history.len()];
+        order.iter().enumerate().all(|(at, transaction)| {
+            let (past, reads) = (&order[..at], || self.reads_of(*transaction));
+            let required = self.predecessors(level.order(), *transaction);
+            if required & !set(past.iter().copied()) != 0 {
+                return false;
+            }
+            let direct = reads().fold(required, |all, read| all | read.observed);
+            match level {
+                ReadUncommitted | CursorStability => false,
+                ReadCommitted => true,
+                MonotonicAtomicView | SessionMonotonicAtomicView => {
+                    let mut so_far = 0;
+                    reads().all(|read| {
+                        so_far |= read.observed;
+                        self.reflects(read, so_far, order)
+                    })
+                }
+                ReadAtomic | SessionReadAtomic => reads().all(|read| self.reflects(read, direct, order)),
+                Causal | ConsistentView | ParallelSnapshotIsolation => {
+                    let direct = direct | if level == Causal { 0 } else { self.conflicts(order, *transaction) };
+                    let inherited = past.iter().filter(|other| has(direct, **other)).map(|other| closure[*other]);
+                    closure[*transaction] = inherited.fold(direct, |all, more| all | more);
+                    reads().all(|read| self.reflects(read, closure[*transaction], order))
+                }
+                SnapshotIsolation | SessionSnapshotIsolation | StrongSnapshotIsolation => {
+                    let needed = required | self.conflicts(order, *transaction);
+                    (0..=at).map(|length| &past[..length]).any(|snapshot| {
+                        needed & !set(snapshot.iter().copied()) == 0
+                            && reads().all(|read| self.returns_state(read, snapshot))
+                    })
+                }
+                Serializable | SessionSerializable | StrictSerializable => {
+                    reads().all(|read| self.returns_state(read, past))
                 }
             }
-        }
-        if reaches.iter().any(|(a, b)| place(*a) >= place(*b)) {
-            return false;
-        }
-        order.iter().all(|txn| {
-            self.txns[*txn].reads.iter().all(|read| {
-                let from = read.source.and_then(place);
-                let seen = order.iter().filter(|other| reaches.contains(&(**other, *txn)));
-                seen.filter(|other| self.txns[**other].writes.contains_key(&read.key))
-                    .all(|other| place(*other) <= from)
-            })
-        })
-    }
-
-    /// The last of the first transactions of an order that wrote a key.
-    fn state(&self, order: &[usize], key: u32) -> Option<usize> {
-        order.iter().rev().copied().find(|txn| self.txns[*txn].writes.contains_key(&key))
-    }
-
-    /// Each reads a snapshot, and commits only if nobody has written its keys since.
-    fn snapshots(&self, order: &[usize], before: &dyn Fn(usize, usize) -> bool) -> bool {
-        order.iter().enumerate().all(|(at, txn)| {
-            let own = &self.txns[*txn];
-            (0..=at).any(|snapshot| {
-                own.reads.iter().all(|read| self.state(&order[..snapshot], read.key) == read.source)
-                    && order[snapshot..at]
-                        .iter()
-                        .all(|other| !self.txns[*other].writes.keys().any(|key| own.writes.contains_key(key)))
-                    && order[snapshot..].iter().all(|other| other == txn || !before(*other, *txn))
-            })
-        })
-    }
-
-    fn serial(&self, order: &[usize], before: &dyn Fn(usize, usize) -> bool) -> bool {
-        order.iter().enumerate().all(|(at, txn)| {
-            self.txns[*txn].reads.iter().all(|read| self.state(&order[..at], read.key) == read.source)
-                && order[at..].iter().all(|later| !before(*later, *txn))
         })
     }
 }
