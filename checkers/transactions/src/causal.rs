@@ -5,7 +5,7 @@
 //! grow with the number of sessions. O(micro-operations × chains) at worst.
 
 use crate::components::Components;
-use crate::facts::{Facts, Touch};
+use crate::facts::{BLOCK, Facts, Touch, prefetch};
 use crate::graph::{Edges, Graph, Mask, Why};
 use crate::history::{End, Kind, NONE};
 use crate::weak::{Deadline, Outcome};
@@ -45,12 +45,16 @@ impl Past<'_, '_> {
         Graph::new(history.len() + lists, self)
     }
 
-    /// The node that a read of `version` observes, unless the version was never committed.
+    /// The node that a read of `writer`'s `version` observes.
     #[inline]
-    fn observed(&self, version: u32) -> Option<u32> {
+    fn node(&self, version: u32, writer: u32) -> u32 {
         let history = self.facts.history;
-        let writer = self.facts.committed_writer(version)?;
-        Some(if history.kind == Kind::ListAppend { history.len() as u32 + version } else { writer })
+        if history.kind == Kind::ListAppend { history.len() as u32 + version } else { writer }
+    }
+
+    /// The node that a read of `version` observes, unless the version was never committed.
+    fn observed(&self, version: u32) -> Option<u32> {
+        Some(self.node(version, self.facts.committed_writer(version)?))
     }
 }
 
@@ -63,7 +67,7 @@ impl Edges for Past<'_, '_> {
             if lists {
                 facts.observed_lists(reader).filter_map(|(_, list)| self.observed(*list.last()?)).for_each(observe);
             } else {
-                facts.reads.of(reader).iter().filter_map(|read| self.observed(read.version)).for_each(observe);
+                facts.sources_of(reader).iter().copied().filter(|source| *source != NONE).for_each(observe);
             }
         }
         for version in (0..facts.next.len() as u32).filter(|_| lists) {
@@ -126,10 +130,15 @@ impl Writes {
         Writes { first, writes }
     }
 
+    #[inline]
+    fn of(&self, key: u32) -> &[Write] {
+        &self.writes[self.first[key as usize] as usize..self.first[key as usize + 1] as usize]
+    }
+
     /// Finds, for each chain, the last writer of `key` within `clock`, unless it is also within `known`.
     #[inline]
     fn latest(&self, key: u32, known: &Clock, clock: &Clock, found: &mut Vec<u32>) {
-        let mut rest = &self.writes[self.first[key as usize] as usize..self.first[key as usize + 1] as usize];
+        let mut rest = self.of(key);
         let visible = |write: &Write, chain: u32| write.chain == chain && write.place <= clock[chain as usize];
         if rest.len() <= MAX_SCANNED {
             for (at, write) in rest.iter().enumerate() {
@@ -167,7 +176,9 @@ pub(crate) fn force(
         // Nothing more needs to be forced: the cycle is there already.
         return Ok(());
     }
-    let order = components.order();
+    // Edges point into the past, so this puts the oldest nodes first.
+    let mut order = components.order();
+    order.reverse();
     drop(components);
     let places = chains(facts);
     let mut members: Vec<u32> = (0..places.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
@@ -180,8 +191,23 @@ pub(crate) fn force(
         if writes.writes.is_empty() {
             continue;
         }
-        // Edges point into the past, so the oldest nodes come last.
-        for node in order.iter().rev().copied() {
+        for (at, node) in order.iter().copied().enumerate() {
+            if at.is_multiple_of(BLOCK) {
+                let block = order[at..].iter().take(BLOCK).copied();
+                let sources = block.clone().flat_map(|node| graph.from(node)).map(|edge| edge.to());
+                prefetch(
+                    sources
+                        .chain(block.clone())
+                        .map(|node| clocks[node as usize])
+                        .map(|clock| clock[0] ^ clock[TOGETHER / 2] ^ clock[TOGETHER - 1]),
+                );
+                let reads = block.filter(|node| (*node as usize) < places.len()).flat_map(|node| facts.reads.of(node));
+                prefetch(
+                    reads
+                        .flat_map(|read| writes.of(read.key).iter().take(MAX_SCANNED).step_by(5))
+                        .map(|write| write.place),
+                );
+            }
             deadline.spend(graph.from(node).len())?;
             let mut clock = [0; TOGETHER];
             for edge in graph.from(node) {
@@ -189,11 +215,11 @@ pub(crate) fn force(
                 clock.iter_mut().zip(other).for_each(|(own, other)| *own = (*own).max(*other));
             }
             if let Some((chain, place)) = places.get(node as usize).copied().filter(|(chain, _)| *chain != NONE) {
-                for read in facts.reads.of(node) {
-                    let known = match past.observed(read.version) {
-                        Some(source) => &clocks[source as usize],
-                        None if read.version == NONE => &[0; TOGETHER],
-                        None => continue,
+                for (read, source) in facts.reads.of(node).iter().zip(facts.sources_of(node)) {
+                    let known = match (read.version, *source) {
+                        (NONE, _) => &[0; TOGETHER],
+                        (_, NONE) => continue,
+                        (version, writer) => &clocks[past.node(version, writer) as usize],
                     };
                     writes.latest(read.key, known, &clock, &mut writers);
                     writers.drain(..).try_for_each(|writer| tell(writer, node, *read))?;

@@ -1,10 +1,16 @@
 //! What transactions saw and left behind: external reads, final writes, and who follows whom in each
 //! key's order of versions.
 
+mod prefetch;
+
+use std::ops::Range;
+
 use crate::anomaly::{Anomaly, Evidence, Phenomenon};
 use crate::graph::{Edges, Why};
 use crate::history::{End, History, NONE, What};
 use crate::level::Order;
+
+pub(crate) use self::prefetch::{BLOCK, prefetch};
 
 /// One key and one of its versions; of a read, [`NONE`] is the state before the first write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +73,13 @@ impl Rows {
         self.end();
     }
 
+    /// Where the touches of up to `count` transactions, from `first` on, are among [`Rows::all`].
+    #[inline]
+    pub(crate) fn range(&self, first: u32, count: usize) -> Range<usize> {
+        let end = (first as usize + count).min(self.first.len() - 1);
+        self.first[first as usize] as usize..self.first[end] as usize
+    }
+
     #[inline]
     pub(crate) fn of(&self, transaction: u32) -> &[Touch] {
         let (from, to) = (self.first[transaction as usize], self.first[transaction as usize + 1]);
@@ -96,6 +109,8 @@ pub(crate) struct Facts<'h> {
     pub(crate) committed: Vec<bool>,
     /// What committed transactions read and had not written themselves.
     pub(crate) reads: Rows,
+    /// Parallel to `reads`: the writer of the version read; [`NONE`] if there is none or it did not commit.
+    pub(crate) sources: Vec<u32>,
     /// The last version that committed transactions gave to each key that they wrote.
     pub(crate) writes: Rows,
     /// Which committed version follows each, where that is known.
@@ -132,6 +147,12 @@ impl<'h> Facts<'h> {
     pub(crate) fn committed_writer(&self, version: u32) -> Option<u32> {
         let writer = *self.history.writer.get(version as usize)?;
         (*self.committed.get(writer as usize)?).then_some(writer)
+    }
+
+    /// The entries of `sources` for one transaction's reads.
+    #[inline]
+    pub(crate) fn sources_of(&self, reader: u32) -> &[u32] {
+        &self.sources[self.reads.range(reader, 1)]
     }
 
     /// Every list that a transaction read, without its own appends at the end. The reader observed the writers
@@ -249,10 +270,8 @@ impl Dependencies<'_, '_> {
             tell(facts.writer(version as u32), facts.writer(*next), Why::Write);
         }
         for at in 0..facts.history.len() as u32 {
-            for read in facts.reads.of(at).iter().filter(|read| read.version != NONE) {
-                if facts.committed[facts.writer(read.version) as usize] {
-                    tell(facts.writer(read.version), at, Why::Read);
-                }
+            for source in facts.sources_of(at).iter().filter(|source| **source != NONE) {
+                tell(*source, at, Why::Read);
             }
         }
         for tail in facts.tails.iter().filter(|tail| tail.after != NONE) {

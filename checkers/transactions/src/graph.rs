@@ -85,6 +85,15 @@ impl Edges for Vec<(u32, u32, Why)> {
     }
 }
 
+/// The same edges in the opposite direction.
+pub(crate) struct Reversed<'e, E>(pub(crate) &'e E);
+
+impl<E: Edges> Edges for Reversed<'_, E> {
+    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
+        self.0.each(|from, to, why| tell(to, from, why));
+    }
+}
+
 /// A directed graph.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Graph {

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use duress_history::Outcome;
 use duress_history::transactions::{self, NIL, OPEN};
 
+use crate::facts::BLOCK;
 use crate::history::{Builder, End, Kind, NONE, Reused, Transaction, What};
 use crate::read::{Names, Read, Secret};
 
@@ -31,6 +32,11 @@ pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<
     for (at, transactions::Transaction { process, invoked, completed, outcome, .. }) in
         history.transactions.iter().enumerate()
     {
+        if at.is_multiple_of(BLOCK) {
+            let first =
+                |at: usize| history.transactions.get(at).map_or(history.steps.len(), |next| next.first as usize);
+            versions.prefetch(&history.steps[first(at)..first(at + BLOCK)]);
+        }
         for transactions::Step { key, what } in history.steps(at).iter().copied() {
             let mut version = |builder: &mut Builder, value: u32| {
                 versions.get_or_insert(key, value, || {

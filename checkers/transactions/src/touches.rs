@@ -9,7 +9,7 @@
 mod overwrites;
 
 use crate::anomaly::{Evidence, Phenomenon};
-use crate::facts::{Facts, Rows, Tail, Touch, UNREAD};
+use crate::facts::{BLOCK, Facts, Rows, Tail, Touch, UNREAD, prefetch};
 use crate::history::{End, History, Kind, NONE, Step, What};
 
 /// The longest list that was read of a key, as a range of the elements, and who read it.
@@ -42,6 +42,7 @@ impl<'h> Facts<'h> {
             writes: Rows::with_capacity(history.len(), history.micro_operations() / 2),
             next: vec![NONE; history.writer.len()],
             first: vec![NONE; history.keys as usize],
+            sources: Vec::new(),
             tails: Vec::new(),
             positions: Vec::new(),
             witness: Vec::new(),
@@ -49,17 +50,26 @@ impl<'h> Facts<'h> {
         };
         let longest = longest(history);
         facts.witness = longest.iter().map(|longest| longest.reader).collect();
-        let mut pass =
-            Pass { places: vec![NONE; history.writer.len()], facts: &mut facts, longest, updates: Vec::new() };
+        let mut pass = Pass {
+            places: vec![NONE; history.writer.len()],
+            facts: &mut facts,
+            longest,
+            updates: Vec::new(),
+            overwriters: Vec::new(),
+        };
         match history.kind {
             Kind::ListAppend => pass.order(),
             Kind::Register => pass.observed(),
         }
         pass.touches();
         pass.ends();
-        facts.positions = pass.places;
+        let Pass { places, mut overwriters, .. } = pass;
+        facts.positions = places;
+        facts.sources =
+            facts.reads.all().iter().map(|read| facts.committed_writer(read.version).unwrap_or(NONE)).collect();
         if history.kind == Kind::Register {
-            facts.anomalies.extend(overwrites::write_cycle(&facts));
+            overwriters.dedup();
+            facts.anomalies.extend(overwrites::write_cycle(&facts, &overwriters));
         }
         facts
     }
@@ -89,6 +99,8 @@ struct Pass<'f, 'h> {
     places: Vec<u32>,
     /// Who read a key and then wrote it: the last version written, and what had been read.
     updates: Vec<(u32, u32)>,
+    /// Transactions that may have written a key after reading another transaction's version of it, ascending.
+    overwriters: Vec<u32>,
 }
 
 impl Pass<'_, '_> {
@@ -145,10 +157,15 @@ impl Pass<'_, '_> {
     /// Finds which versions of registers may not be read, and who committed though nobody told him.
     fn observed(&mut self) {
         let history = self.facts.history;
+        let is_committed = |version: u32| self.facts.committed_writer(version).is_some();
+        let doubtful: Vec<bool> = (0..history.writer.len() as u32).map(|version| !is_committed(version)).collect();
+        if !doubtful.contains(&true) {
+            return;
+        }
         for reader in 0..history.len() as u32 {
             for step in history.steps(reader) {
                 if let What::Read(version) = step.what
-                    && version != NONE
+                    && doubtful.get(version as usize) == Some(&true)
                 {
                     self.seen(reader, version);
                 }
@@ -176,6 +193,13 @@ impl Pass<'_, '_> {
         // Versions that their own transaction replaced.
         let mut replaced: Vec<bool> = Vec::new();
         for transaction in 0..history.len() as u32 {
+            if history.kind == Kind::Register && (transaction as usize).is_multiple_of(BLOCK) {
+                let steps = (transaction..history.len() as u32).take(BLOCK).flat_map(|next| history.steps(next));
+                prefetch(steps.map(|step| match step.what {
+                    What::Read(version) | What::Write(version) => *history.writer.get(version as usize).unwrap_or(&0),
+                    _ => 0,
+                }));
+            }
             let committed = self.facts.committed[transaction as usize];
             for Step { key, what } in history.steps(transaction).iter().copied() {
                 let state = &mut states[key as usize];
@@ -228,6 +252,7 @@ impl Pass<'_, '_> {
                     if last != state.own {
                         let evidence = || Evidence::Pair { first: transaction, second: transaction, key };
                         self.facts.found(Phenomenon::Internal, evidence);
+                        self.overwriters.push(transaction);
                     }
                     continue;
                 }
@@ -258,6 +283,7 @@ impl Pass<'_, '_> {
 
     /// A transaction writes a key that it had read. If others wrote it in between, an update is lost.
     fn update(&mut self, transaction: u32, key: u32, version: u32, read: u32) {
+        self.overwriters.push(transaction);
         let next = self.facts.after(Touch { key, version: read });
         if next != NONE && self.facts.writer(next) != transaction {
             let first = self.facts.writer(next);
@@ -282,12 +308,17 @@ impl Pass<'_, '_> {
         }
         let mut tail_of = vec![NONE; history.keys as usize];
         let mut tails: Vec<Tail> = Vec::new();
-        for touch in self.facts.writes.all().iter().filter(|touch| self.places[touch.version as usize] == NONE) {
+        let is_unplaced =
+            |touch: &&Touch| history.kind == Kind::Register || self.places[touch.version as usize] == NONE;
+        let mut sizes = vec![0u32; history.keys as usize];
+        self.facts.writes.all().iter().filter(is_unplaced).for_each(|touch| sizes[touch.key as usize] += 1);
+        for touch in self.facts.writes.all().iter().filter(is_unplaced) {
             let tail = &mut tail_of[touch.key as usize];
             if *tail == NONE {
                 *tail = tails.len() as u32;
                 let after = self.last(touch.key);
-                tails.push(Tail { key: touch.key, after, versions: Vec::new(), updater: NONE });
+                let versions = Vec::with_capacity(sizes[touch.key as usize] as usize);
+                tails.push(Tail { key: touch.key, after, versions, updater: NONE });
             }
             tails[*tail as usize].versions.push(touch.version);
         }
@@ -329,11 +360,13 @@ impl Pass<'_, '_> {
 
     /// Finds updates between whose read and write somebody else wrote, where that is known only now.
     fn overtaken(&mut self, updates: &[(u32, u32)]) {
+        let mut sorted = updates.to_vec();
+        sorted.sort_unstable();
         for (version, read) in updates.iter().copied() {
             let key = self.facts.history.key_of[version as usize];
             let next = self.facts.after(Touch { key, version: read });
             // Two updates of one version were told before.
-            let told = updates.iter().filter(|(other, same)| *same == read && *other == next).count() > 0;
+            let told = sorted.binary_search(&(next, read)).is_ok();
             if next != NONE && !told && self.facts.writer(next) != self.facts.writer(version) {
                 let (first, second) = (self.facts.writer(next), self.facts.writer(version));
                 self.facts.found(Phenomenon::LostUpdate, || Evidence::Pair { first, second, key });

@@ -15,8 +15,8 @@ mod deadline;
 use std::time::Instant;
 
 use crate::components::Components;
-use crate::facts::{Dependencies, Facts, Touch};
-use crate::graph::{Edges, Graph, Mask, Why};
+use crate::facts::{BLOCK, Dependencies, Facts, Touch, prefetch};
+use crate::graph::{Edges, Graph, Mask, Reversed, Why};
 use crate::history::{End, History, Kind, NONE};
 use crate::level::Level;
 
@@ -117,10 +117,11 @@ pub(crate) fn decide(facts: &Facts<'_>, view: View, sessions: bool, until: Optio
 /// Checks that one commit order can contain both the known and the forced edges.
 fn order(facts: &Facts<'_>, sessions: bool, forced: Vec<Forced>) -> Outcome {
     let all = All { known: &Dependencies(facts), sessions, forced: &forced };
-    let graph = Graph::new(facts.history.len(), &all);
+    // Most edges are listed by their target, so the reversed graph is built sequentially.
+    let graph = Graph::new(facts.history.len(), &Reversed(&all));
     match Components::new(&graph, EVERY, None).cycles {
         0 => Outcome::Holds,
-        _ => Outcome::Cyclic { graph, forced },
+        _ => Outcome::Cyclic { graph: Graph::new(facts.history.len(), &all), forced },
     }
 }
 
@@ -164,19 +165,22 @@ impl Search<'_, '_> {
     fn sources(&mut self, reader: u32, last_reader: &mut [u32], sources: &mut Vec<(u32, u32)>) -> Result<(), Outcome> {
         let facts = self.facts;
         sources.clear();
-        let mut observe = |version: u32, at: u32| {
-            if let Some(writer) = facts.committed_writer(version).filter(|writer| *writer != reader)
+        let mut observe = |writer: u32, at: u32| {
+            if writer != NONE
+                && writer != reader
                 && std::mem::replace(&mut last_reader[writer as usize], reader) != reader
             {
                 sources.push((writer, at));
             }
         };
         match facts.history.kind {
-            Kind::Register => facts.reads.of(reader).iter().zip(0..).for_each(|(read, at)| observe(read.version, at)),
+            Kind::Register => facts.sources_of(reader).iter().zip(0..).for_each(|(writer, at)| observe(*writer, at)),
             Kind::ListAppend => {
                 for (at, list) in facts.observed_lists(reader) {
                     self.deadline.spend(list.len())?;
-                    list.iter().for_each(|version| observe(*version, at));
+                    list.iter()
+                        .filter_map(|version| facts.committed_writer(*version))
+                        .for_each(|writer| observe(writer, at));
                 }
             }
         }
@@ -195,6 +199,15 @@ impl Search<'_, '_> {
         for reader in 0..facts.history.len() as u32 {
             let reads = facts.reads.of(reader);
             self.deadline.spend(reads.len())?;
+            if (reader as usize).is_multiple_of(BLOCK) {
+                let writers = facts.sources[facts.reads.range(reader, BLOCK)].iter().filter(|writer| **writer != NONE);
+                prefetch(
+                    writers
+                        .clone()
+                        .map(|writer| last_reader[*writer as usize] ^ facts.writes.range(*writer, 1).start as u32),
+                );
+                prefetch(writers.map(|writer| facts.writes.of(*writer).first().map_or(0, |write| write.key)));
+            }
             if reads.len() < min_reads {
                 continue;
             }

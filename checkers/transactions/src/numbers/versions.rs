@@ -5,8 +5,9 @@
 
 use std::collections::HashMap;
 
-use duress_history::transactions::{History, NIL, What};
+use duress_history::transactions::{History, NIL, Step, What};
 
+use crate::facts::prefetch;
 use crate::history::NONE;
 use crate::read::Secret;
 
@@ -48,6 +49,14 @@ impl Versions {
         let expected = if slots == 0 { history.steps.len() / 2 } else { 0 };
         let overflow = HashMap::with_capacity_and_hasher(expected, Secret::new());
         Versions { offsets, slots: vec![(NONE, NONE); slots as usize], overflow }
+    }
+
+    /// Brings the slots of some steps into the cache.
+    pub(super) fn prefetch(&self, steps: &[Step]) {
+        prefetch(steps.iter().map(|step| {
+            let (What::Write(value) | What::Append(value) | What::Read(value)) = step.what else { return 0 };
+            self.slots.get(value.wrapping_add(self.offsets[step.key as usize]) as usize).map_or(0, |slot| slot.0)
+        }));
     }
 
     /// The version of a value of a key; `new` allocates it on first use.

@@ -17,9 +17,10 @@ use crate::level::Order;
 /// How many edges may be followed to shorten the cycle.
 const MAX_EFFORT: u64 = 1_000_000;
 
-/// The G0 anomaly of a register history, if it has one.
-pub(super) fn write_cycle(facts: &Facts<'_>) -> Option<Anomaly> {
-    let links = overwrites(facts);
+/// The G0 anomaly of a register history, if it has one. Only `candidates`, in ascending order, may have
+/// overwritten a version that they read.
+pub(super) fn write_cycle(facts: &Facts<'_>, candidates: &[u32]) -> Option<Anomaly> {
+    let links = overwrites(facts, candidates);
     if links.len() < 2 {
         return None;
     }
@@ -41,12 +42,12 @@ pub(super) fn write_cycle(facts: &Facts<'_>) -> Option<Anomaly> {
 }
 
 /// Every overwrite of a version that the overwriter had read, ordered by overwriter.
-fn overwrites(facts: &Facts<'_>) -> Vec<Link> {
+fn overwrites(facts: &Facts<'_>, candidates: &[u32]) -> Vec<Link> {
     let history = facts.history;
     let mut links = Vec::new();
     // Per key: the last transaction that wrote it in this backward scan, and the version.
     let mut next_write = vec![(NONE, NONE); history.keys as usize];
-    for to in (0..history.len() as u32).filter(|to| facts.committed[*to as usize]) {
+    for to in candidates.iter().copied().filter(|to| facts.committed[*to as usize]) {
         for step in history.steps(to).iter().rev() {
             let (writer, later) = next_write[step.key as usize];
             match step.what {
