@@ -1,5 +1,8 @@
 //! Histories of other tools: what is read, what is refused and where, and that nothing panics.
 
+#[path = "formats/spellings.rs"]
+mod spellings;
+
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
@@ -277,7 +280,7 @@ fn hostile_files_are_refused_where_they_are_wrong() {
 
 #[test]
 fn compressed_histories_are_read() {
-    for name in ["valid/plain.edn.gz", "valid/plain.edn.zst"] {
+    for name in ["valid/plain.edn.gz", "valid/plain.edn.zst", "valid/plain.edn.xz"] {
         let history = import(name);
         // Two parts, one after the other.
         assert_eq!(history.operations.len(), 2, "{name}");
@@ -566,7 +569,7 @@ proptest! {
         file in prop::sample::select(vec![
             "wrapped.edn", "independent.edn", "etcd.log", "porcupine.txt", "own.jsonl", "plain.edn.gz", "plain.edn.zst",
             "elle-bank.json", "elle-set-full.json", "elle-append.json", "elle-long-fork.edn", "elle-comments.edn",
-            "maelstrom-history.txt", "maelstrom.log",
+            "maelstrom-history.txt", "maelstrom.log", "plain.edn.xz", "dbcop.json", "porcupine.json",
         ]),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), 0..3u8), 1..4),
     ) {

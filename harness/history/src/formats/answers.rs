@@ -103,6 +103,32 @@ pub(super) fn other_steps(asked: &Value, said: &Value) -> bool {
     asked.len() != said.len() || asked.iter().zip(said).any(differs)
 }
 
+/// Turns the steps `[:r k]` of a transaction into `[:r k nil]`, as Clojure's destructuring reads them.
+pub(super) fn fill_short_reads(transaction: &mut Value) {
+    let Value::Vector(steps) = transaction else { return };
+    for step in steps {
+        if let Value::Vector(parts) = step
+            && let [Value::Keyword(name) | Value::Text(name), _] = &parts[..]
+            && name == "r"
+        {
+            parts[0] = Value::keyword("r");
+            parts.push(Value::Nil);
+        }
+    }
+}
+
+/// A completed transaction as it was invoked: its reads have no results.
+pub(super) fn without_results(transaction: &Value) -> Value {
+    let Some(steps) = transaction.as_sequence() else { return transaction.clone() };
+    let invoked = |step: &Value| match step.as_sequence() {
+        Some([name, key, _]) if matches!(known_step(step), Some(("r" | "read", ..))) => {
+            Value::Vector(vec![name.clone(), key.clone(), Value::Nil])
+        }
+        _ => step.clone(),
+    };
+    Value::Vector(steps.iter().map(invoked).collect())
+}
+
 /// The parts of `[:r k v]`, `[:w k v]` and `[:append k v]`.
 fn known_step(step: &Value) -> Option<(&str, &Value, &Value)> {
     match step.as_sequence()? {

@@ -11,7 +11,10 @@ pub(super) const MAGIC: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Binary {
     DbCop,
-    Cobra,
+    /// One client's log, which becomes the session of this number.
+    Cobra {
+        session: usize,
+    },
 }
 
 /// What a file is by its first bytes. Neither format has a mark of its own, but no text begins like this.
@@ -21,10 +24,10 @@ pub(super) fn recognize(magic: &[u8]) -> Option<Binary> {
     match (first[0], rest) {
         // The number of a transaction, and what it does first.
         (b'S', [last, b'R' | b'W' | b'C' | b'A']) if !first[1..].iter().chain([last]).all(u8::is_ascii_graphic) => {
-            Some(Binary::Cobra)
+            Some(Binary::Cobra { session: 0 })
         }
         // The number of the history, and how many nodes there were.
-        _ if number < 1 << 32 && !first.starts_with(b"S") => Some(Binary::DbCop),
+        _ if number < 1 << 32 => Some(Binary::DbCop),
         _ => None,
     }
 }
@@ -39,7 +42,7 @@ pub(super) fn text(from: impl Read, binary: Binary, limit: u64) -> io::Result<Ve
     let mut reader = Bytes { all: &bytes, at: 0 };
     let (text, name) = match binary {
         Binary::DbCop => (reader.dbcop(), "DBCop's history"),
-        Binary::Cobra => (reader.cobra(), "a log of Cobra's"),
+        Binary::Cobra { session } => (reader.cobra(session), "a log of Cobra's"),
     };
     let broken = |why: String| format!("byte {}: this begins like {name}, but {why}", reader.at);
     text.map(String::into_bytes).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, broken(why)))
@@ -112,7 +115,7 @@ impl Bytes<'_> {
         Ok(text)
     }
 
-    fn cobra(&mut self) -> Result<String, String> {
+    fn cobra(&mut self, session: usize) -> Result<String, String> {
         /// What stands for the state before the first write.
         const INITIAL: [i64; 2] = [0xbebe_ebee, 0xdead_beef];
         let mut text = String::new();
@@ -122,7 +125,7 @@ impl Bytes<'_> {
         let mut number = 0u64;
         let mut put = |steps: &mut Vec<(char, i64, i64)>, name: &str| {
             for (kind, key, write) in steps.drain(..).filter(|(kind, ..)| *kind == 'w' || name != "-1") {
-                let _ = writeln!(text, "{kind}({key},{write},0,{name})");
+                let _ = writeln!(text, "{kind}({key},{write},{session},{name})");
             }
         };
         while self.at < self.all.len() {

@@ -93,6 +93,10 @@ fn entry(
         // Some say here what a read is to give back.
         let gives = only_gives(&function);
         let (value, told) = if gives { (Value::Nil, argument) } else { (argument, Value::Nil) };
+        if !gives && is_empty(&value) {
+            return Err(Fault::new(at, "an element named empty can't be told from the result of an empty container"));
+        }
+        let told = if is_empty(&told) { Value::Nil } else { told };
         open.insert(name.to_string(), (function.clone(), told));
         return Ok(of(Kind::Invoke, function, value));
     }
@@ -103,7 +107,15 @@ fn entry(
         return Err(Fault::new(at, format!("[{name}] returns from a call that it did not make")));
     };
     let returned = values(returned.trim().trim_start_matches("=>"));
+    if only_gives(&function) && is_empty(&returned) {
+        return Ok(of(Kind::Complete(Outcome::Ok), function, Value::Nil));
+    }
     Ok(of(Kind::Complete(Outcome::Ok), function, if returned.is_nil() { told } else { returned }))
+}
+
+/// Whether a result says that the container had no element.
+fn is_empty(value: &Value) -> bool {
+    matches!(value, Value::Text(word) | Value::Keyword(word) if word.eq_ignore_ascii_case("empty"))
 }
 
 fn values(text: &str) -> Value {

@@ -1,14 +1,15 @@
-//! Histories that were compressed: gzip and zstd, by their first bytes.
+//! Histories that were compressed: gzip, zstd and xz, by their first bytes.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::rc::Rc;
 
 use flate2::bufread::MultiGzDecoder;
+use lzma_rust2::XzReader;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-use super::{binary, store};
+use super::{binary, dbcop, store, utf16};
 
 /// Text up to this size is taken however well it was compressed, in bytes.
 const ALWAYS: u64 = 64 << 20;
@@ -22,13 +23,13 @@ const MAX_RATIO: u64 = 200;
 enum Compression {
     Gzip,
     Zstd,
+    Xz,
 }
 
 /// What a file is that can't be read, and what to do with it.
 fn foreign(magic: &[u8]) -> Option<&'static str> {
     Some(match magic {
         [b'P', b'K', 3, 4] => "this is a zip archive: unpack it (unzip FILE) and give the history that is in it",
-        [0xfd, b'7', b'z', b'X'] => "this is compressed by xz: xz -dc FILE | duress check - reads it",
         [b'B', b'Z', b'h', _] => "this is compressed by bzip2: bzip2 -dc FILE | duress check - reads it",
         [0x7f, b'E', b'L', b'F'] => "this is a program",
         _ => return None,
@@ -39,6 +40,7 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
     match magic {
         [0x1f, 0x8b, ..] => Some(Compression::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Compression::Zstd),
+        [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Compression::Xz),
         // A frame to be skipped, which may come first.
         [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some(Compression::Zstd),
         _ => None,
@@ -48,30 +50,56 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
 /// The text of a file or pipe, whether it is compressed or not.
 ///
 /// Of Jepsen's binary store that is its history as EDN; it may be `limit` bytes long.
-pub(super) fn open<'r>(mut from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
-    let mut magic = Vec::with_capacity(binary::MAGIC);
-    (&mut from).take(binary::MAGIC as u64).read_to_end(&mut magic)?;
+pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
+    let (head, bytes) = peek(decompress(Box::new(from)), dbcop::HEAD);
+    let magic = &head[..head.len().min(binary::MAGIC)];
     if let Some(what) = foreign(&magic[..magic.len().min(4)]) {
         return Err(io::Error::other(what));
     }
-    let is_store = magic.starts_with(b"JEPS");
-    let compression = recognize(&magic);
-    let transactions = binary::recognize(&magic).filter(|_| compression.is_none());
-    let whole = Cursor::new(magic).chain(from);
-    if is_store {
-        return Ok(Box::new(Cursor::new(store::text(whole, limit)?)));
-    }
-    if let Some(binary) = transactions {
-        return Ok(Box::new(Cursor::new(binary::text(whole, binary, limit)?)));
-    }
-    let Some(compression) = compression else { return Ok(Box::new(whole)) };
+    let text = if magic.starts_with(b"JEPS") {
+        store::text(bytes, limit)?
+    } else if let Some(order) = utf16::recognize(magic) {
+        return Ok(Box::new(utf16::Decoder::new(bytes, order)));
+    } else if let Some(binary) = binary::recognize(magic) {
+        binary::text(bytes, binary, limit)?
+    } else if dbcop::is_json(&head) {
+        dbcop::text(bytes, limit)?
+    } else {
+        return Ok(bytes);
+    };
+    Ok(Box::new(Cursor::new(text)))
+}
+
+/// The bytes of a file or pipe, whether it is compressed or not.
+pub(super) fn decompress<'r>(from: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
+    let (magic, whole) = peek(from, binary::MAGIC);
+    let Some(compression) = recognize(&magic) else { return whole };
     let compressed = Rc::new(Cell::new(0));
     let counted = BufReader::with_capacity(64 << 10, Counted { inner: whole, count: compressed.clone() });
     let text: Box<dyn Read + 'r> = match compression {
         Compression::Gzip => Box::new(MultiGzDecoder::new(counted)),
         Compression::Zstd => Box::new(Frames::new(counted)),
+        Compression::Xz => Box::new(XzReader::new(counted, true)),
     };
-    Ok(Box::new(Guarded { text, length: 0, compressed }))
+    Box::new(Guarded { text, length: 0, compressed })
+}
+
+/// The first bytes of a stream, and the whole stream. An error is left in the stream, where it gets a line number.
+fn peek<'r>(mut from: Box<dyn Read + 'r>, length: usize) -> (Vec<u8>, Box<dyn Read + 'r>) {
+    let mut head = Vec::with_capacity(length);
+    if let Err(error) = (&mut from).take(length as u64).read_to_end(&mut head) {
+        from = Box::new(Failing(error));
+    }
+    (head.clone(), Box::new(Cursor::new(head).chain(from)))
+}
+
+/// A stream that has failed.
+struct Failing(io::Error);
+
+impl Read for Failing {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::new(self.0.kind(), self.0.to_string()))
+    }
 }
 
 /// Counts what is read.

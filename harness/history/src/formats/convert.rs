@@ -54,7 +54,12 @@ impl Imported {
             }
         }
         entries.sort_by_key(|(index, ..)| *index);
-        Converted { events: events(entries), weakened, unconstrained }
+        let mut events = events(entries);
+        if self.truncated {
+            // A run that was cut short has no end.
+            events.pop();
+        }
+        Converted { events, weakened, unconstrained }
     }
 
     /// What was given back; what goes without saying is left out. Porcupine's missing key

@@ -1,6 +1,6 @@
 //! The format of a history, by its beginning.
 
-use super::{Format, calls, log, record, sessions, table};
+use super::{Field, Format, calls, log, record, sessions, table};
 
 /// How much of a text's beginning is looked at, in bytes.
 const WINDOW: usize = 64 << 10;
@@ -34,7 +34,7 @@ pub fn detect(bytes: &[u8]) -> Format {
         (Some(b'{' | b'['), [b'{', fields @ ..]) if fields.trim_ascii_start().first() == Some(&b'"') => {
             match rest.first() {
                 Some(b'{') if is_own(rest) => Format::JsonLines,
-                _ if record::has_times(names(inner).into_iter()) => Format::Records,
+                _ if is_record(&names(inner)) => Format::Records,
                 _ => Format::Json,
             }
         }
@@ -47,6 +47,7 @@ pub fn detect(bytes: &[u8]) -> Format {
         }
         _ if log::is_marked(rest) => Format::JepsenLog,
         _ if rest.split(|b| matches!(b, b'\n' | b'\r')).any(log::is_bare) => Format::HistoryText,
+        _ if is_table(&String::from_utf8_lossy(rest)) => Format::Csv,
         _ => Format::Edn,
     }
 }
@@ -61,7 +62,7 @@ fn by_first_line(text: &[u8]) -> Option<Format> {
         _ if calls::is_call(line) => Some(Format::Calls),
         _ if line.starts_with(['{', '[', '(']) => json_vector(line),
         _ if sessions::format_of(line).is_some() => sessions::format_of(line),
-        _ if table::heading(line).is_some() => Some(Format::Csv),
+        _ if table::heading(line).is_some() || table::declared_separator(line).is_some() => Some(Format::Csv),
         _ if table::is_interval(line) && !log::is_marked(text) => Some(Format::Intervals),
         _ => None,
     }
@@ -74,12 +75,42 @@ fn json_vector(line: &str) -> Option<Format> {
     (vector && ["\"invoke\"", "\"info\"", "\"ok\""].iter().any(|kind| line.contains(kind))).then_some(Format::Json)
 }
 
-/// The names of the fields of the object that a text begins with, as far as it is flat.
+/// Whether a text is a table whose heading is below a title, or lacks a field that the reader will then ask for.
+fn is_table(text: &str) -> bool {
+    let first = text.lines().next().unwrap_or_default();
+    table::title_lines(text) > 0 || first.split([',', ';', '\t']).filter_map(Field::named).count() >= 2
+}
+
+/// Whether an object with these fields is a whole operation. Porcupine's have the function inside `Input`.
+fn is_record(names: &[&str]) -> bool {
+    let has = |name: &str| names.iter().any(|known| known.eq_ignore_ascii_case(name));
+    record::has_times(names.iter().copied().chain(has("input").then_some("f")))
+}
+
+/// The names of the fields of the object that a text begins with.
 fn names(text: &[u8]) -> Vec<&str> {
-    let end = text.iter().position(|b| *b == b'}').unwrap_or(text.len());
-    let parts: Vec<&[u8]> = text[..end].split(|b| *b == b'"').collect();
-    let named = |pair: &[&[u8]]| pair[1].trim_ascii_start().first() == Some(&b':');
-    parts.windows(2).filter(|pair| named(pair)).filter_map(|pair| std::str::from_utf8(pair[0]).ok()).collect()
+    let mut names = Vec::new();
+    let (mut depth, mut at) = (0, 0);
+    while let Some(byte) = text.get(at) {
+        at += 1;
+        match byte {
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' if depth <= 1 => break,
+            b'}' | b']' => depth -= 1,
+            b'"' => {
+                let start = at;
+                while text.get(at).is_some_and(|byte| *byte != b'"') {
+                    at += if text[at] == b'\\' { 2 } else { 1 };
+                }
+                at += 1;
+                if depth == 1 && text.get(at..).is_some_and(|rest| rest.trim_ascii_start().starts_with(b":")) {
+                    names.extend(std::str::from_utf8(&text[start..at - 1]));
+                }
+            }
+            _ => {}
+        }
+    }
+    names
 }
 
 /// Whether the first line is an event of our own that no operation map looks like.

@@ -51,7 +51,16 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &
                 let place = source.place(at);
                 pairing.push(entry, place)?;
             }
-            Err(fault) => return Err(source.locate(fault)),
+            Err(fault) => {
+                let rest = source.window().get(fault.at..).unwrap_or_default();
+                let ends_early = fault.message.starts_with("the text ends")
+                    || !rest.contains([' ', '\t'])
+                    || (rest.starts_with(['{', '#']) && !rest.ends_with('}'));
+                if ends_early && source.is_unterminated(start) && pairing.cut_line(source.place(start)) {
+                    break;
+                }
+                return Err(source.locate(fault));
+            }
         }
     }
     Ok(())

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::stamp::Fineness;
-use super::{Format, Imported, Name, Value, names, pairing};
+use super::{Format, Imported, Name, NilRead, Value, names, pairing};
 use crate::Process;
 
 /// Puts histories together, each with the name of its file, in the order of their times. Processes
@@ -28,6 +28,11 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
         if !history.events.is_empty() || !whole.events.is_empty() {
             return Err(format!("{file}: a run of ours has all its clients in one history; it can't be put together"));
         }
+        // One client's log may have only reads, and so look like a history of registers.
+        if history.format == whole.format && history.conventions.nil_read != whole.conventions.nil_read {
+            (whole.conventions.nil_read, history.conventions.nil_read) = (NilRead::Unset, NilRead::Unset);
+        }
+        whole.truncated |= history.truncated;
         if history.conventions != whole.conventions {
             return Err(format!(
                 "{first} and {file} mean different things by a read of nil or by a failure; say which is right by \

@@ -15,7 +15,8 @@
 //! | | a read of `nil` | a failed operation |
 //! |---|---|---|
 //! | Jepsen text log (as Porcupine's tests read it) | the register is unset | a failed cas saw another value than `from` |
-//! | EDN, JSON and `history.txt` (Knossos) | tells nothing | tells nothing |
+//! | EDN and `history.txt` of registers (Knossos) | tells nothing | tells nothing |
+//! | other EDN, and JSON | the object is unset or empty | tells nothing |
 //! | Porcupine's KV text | the key is unset (`""` is) | tells nothing |
 //! | our own | the register is unset | tells nothing |
 //!
@@ -25,14 +26,18 @@ mod answers;
 mod binary;
 mod calls;
 mod compressed;
+mod conventions;
 mod convert;
+mod dbcop;
 mod detect;
+mod directory;
 mod fressian;
 pub(crate) mod json;
 mod keys;
 mod log;
 mod merge;
 mod names;
+mod nested;
 mod number;
 mod op_map;
 mod operation;
@@ -48,6 +53,7 @@ mod source;
 mod stamp;
 mod store;
 mod table;
+mod utf16;
 mod who;
 mod write;
 
@@ -56,8 +62,10 @@ use std::io::Read;
 use self::place::{Fault, Place};
 use self::source::Source;
 
+pub use conventions::states_conventions;
 pub use convert::Converted;
 pub use detect::detect;
+pub use directory::{is_history_directory, open_directory};
 pub use merge::merge;
 
 pub use operation::{Account, Imported, Name, NemesisEntry, Remark};
@@ -230,48 +238,12 @@ impl Default for Options {
     }
 }
 
-impl Conventions {
-    /// What holds in a format unless the reader is told otherwise.
-    pub fn of(format: Format) -> Conventions {
-        match format {
-            Format::JepsenLog => Conventions { nil_read: NilRead::Unset, failed: Failed::Assert },
-            Format::Porcupine | Format::JsonLines => Conventions::OWN,
-            // What a service gave back is what it holds.
-            Format::Records | Format::Csv | Format::Calls | Format::Intervals => Conventions::OWN,
-            Format::Plume | Format::Sessions | Format::DbCop => Conventions::OWN,
-            Format::Edn | Format::Json | Format::HistoryText => {
-                Conventions { nil_read: NilRead::Unknown, failed: Failed::Drop }
-            }
-        }
-    }
-}
-
-impl Conventions {
-    const COMMENT: &str = "; duress: ";
-
-    /// As the first line of an EDN text whose operations mean something else than EDN's usually do.
-    fn comment(self) -> String {
-        let nil = if self.nil_read == NilRead::Unset { "unset" } else { "unknown" };
-        let failed = if self.failed == Failed::Assert { "assert" } else { "drop" };
-        format!("{}nil-read {nil}, failed {failed}", Conventions::COMMENT)
-    }
-
-    /// What a text's first line says, if it is such a comment.
-    fn stated(text: &str) -> Option<Conventions> {
-        let line = text.split(['\n', '\r']).next().filter(|line| line.starts_with(Conventions::COMMENT))?;
-        let all = [NilRead::Unset, NilRead::Unknown]
-            .into_iter()
-            .flat_map(|nil_read| [Failed::Assert, Failed::Drop].map(|failed| Conventions { nil_read, failed }));
-        all.into_iter().find(|conventions| conventions.comment() == line)
-    }
-}
-
 /// Reads a history. It may have no operations at all; then nothing can be said of it.
 pub fn read(bytes: &[u8], options: &Options) -> Result<Imported, ReadError> {
     read_from(bytes, options)
 }
 
-/// Reads a history from a file or pipe; gzip and zstd are recognized by their first bytes. Linear
+/// Reads a history from a file or pipe; gzip, zstd and xz are recognized by their first bytes. Linear
 /// in its length; the text itself is not kept.
 pub fn read_from(from: impl Read, options: &Options) -> Result<Imported, ReadError> {
     read_text(open(Box::new(from), options)?, options)
@@ -308,7 +280,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         history.account.excerpt = options.excerpt;
         return Ok(history);
     }
-    let stated = (format == Format::Edn).then(|| Conventions::stated(source.window())).flatten();
+    let stated = conventions::Stated::of(format, source.window());
     let mut pairing = pairing::Pairing::default();
     if options.excerpt {
         pairing.is_excerpt();
@@ -330,10 +302,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         Format::HistoryText => log::read(&mut source, log::Columns::Bare, &mut pairing)?,
         Format::Plume | Format::Sessions | Format::DbCop => {}
     }
-    let default = stated.unwrap_or(Conventions::of(format));
-    let conventions = Conventions {
-        nil_read: options.nil_read.unwrap_or(default.nil_read),
-        failed: options.failed.unwrap_or(default.failed),
-    };
-    pairing.finish(source.end(), format, conventions, options)
+    let mut history = pairing.finish(source.end(), format, Conventions::of(format), options)?;
+    stated.apply(&mut history, options);
+    Ok(history)
 }

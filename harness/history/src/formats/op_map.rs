@@ -11,7 +11,7 @@ use super::parser::{Parser, quote, unclosed};
 use super::record::{Columns, Field, Record, is_no_error};
 use super::stamp::Stamp;
 use super::who::Who;
-use super::{Fault, Function, Place, ReadError, Source, Value};
+use super::{Fault, Function, Place, ReadError, Source, Value, conventions, nested};
 use crate::Outcome;
 
 /// The notation of the maps.
@@ -25,7 +25,8 @@ pub(super) enum Syntax {
 
 /// What stands next in the text.
 enum Step {
-    Entry(Entry),
+    /// An entry, and the names of its unused JSON fields.
+    Entry(Entry, Vec<SmolStr>),
     Record(Record),
     /// The bracket around all operations, and what closes it.
     Open(u8),
@@ -59,6 +60,12 @@ pub(super) fn read<R: Read>(
                 if source.retry(stopped)? {
                     continue;
                 }
+                let rest = source.window()[source.taken()..].trim_start_matches([' ', '\t', '\r', '\n', ',']);
+                let start = source.window().len() - rest.len();
+                let is_cut = stopped >= source.window().len() && !brackets.closed && source.is_unterminated(start);
+                if is_cut && pairing.cut_line(source.place(start)) {
+                    return Ok(());
+                }
                 return Err(source.locate(fault));
             }
         };
@@ -77,7 +84,10 @@ pub(super) fn read<R: Read>(
         let place = source.place(at);
         source.take(stopped);
         match step {
-            Step::Entry(entry) => pairing.push(entry, place)?,
+            Step::Entry(entry, unused) => {
+                pairing.unused(&unused, place);
+                pairing.push(entry, place)?;
+            }
             Step::Record(record) => pairing.record(record, place)?,
             Step::Open(close) => brackets.open = Some((place, close)),
             Step::Close => brackets.closed = true,
@@ -103,14 +113,14 @@ fn step(
     let step = match next {
         _ if brackets.closed => return Err(Fault::new(at, "there is something after the end of the history")),
         b'{' if syntax == Syntax::Records => Step::Record(record(parser, columns)?),
-        b'{' => Step::Entry(operation(parser, syntax, columns)?),
+        b'{' => operation(parser, syntax, columns)?,
         b'[' if syntax != Syntax::Records && (brackets.begun || is_vector(parser.rest())) => {
-            Step::Entry(vector(parser, syntax)?)
+            Step::Entry(vector(parser, syntax)?, Vec::new())
         }
         b'#' if syntax == Syntax::Edn => {
             parser.tag()?;
             match parser.peek()? {
-                Some(b'{') => Step::Entry(operation(parser, syntax, columns)?),
+                Some(b'{') => operation(parser, syntax, columns)?,
                 _ => return Err(Fault::new(at, "a tag must be followed by an operation map here")),
             }
         }
@@ -138,7 +148,7 @@ fn step(
 /// The entry that a text is, if it is one and nothing else.
 pub(super) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
     let brackets = Brackets { begun: true, ..Brackets::default() };
-    let Ok((Step::Entry(entry), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
+    let Ok((Step::Entry(entry, _), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
     let rest = if syntax == Syntax::Edn { parser.peek().ok()? } else { parser.json_peek() };
     rest.is_none().then_some(entry)
 }
@@ -162,6 +172,8 @@ pub(super) struct Fields {
     index: Option<i64>,
     committed: Option<i64>,
     is_final: bool,
+    /// The names of fields that have a value and no meaning.
+    unused: Vec<SmolStr>,
 }
 
 /// Sets a field that may be given once.
@@ -172,7 +184,7 @@ fn once<T>(field: &mut Option<T>, value: T, name: &str, at: usize) -> Result<(),
     }
 }
 
-fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<Entry, Fault> {
+fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<Step, Fault> {
     let start = parser.at();
     parser.advance();
     let mut fields = Fields::default();
@@ -195,7 +207,7 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
     let value = fields.value.unwrap_or_default();
     // elle's own histories often leave the function of transactions out.
     let function = fields.function.or_else(|| is_transaction(&value).then_some(Function::Txn));
-    Ok(Entry {
+    let entry = Entry {
         kind: fields.kind.ok_or_else(|| missing("type"))?,
         who: fields.who.unwrap_or(Who::Nobody),
         function: function.ok_or_else(|| missing("f"))?,
@@ -210,7 +222,8 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
         term: None,
         committed: fields.committed,
         is_final: fields.is_final,
-    })
+    };
+    Ok(Step::Entry(entry, fields.unused))
 }
 
 /// Whether the bracket that a text begins with is that of one operation, as Knossos writes them:
@@ -265,14 +278,20 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
 fn record(parser: &mut Parser<'_>, columns: &Columns) -> Result<Record, Fault> {
     let start = parser.at();
     parser.advance();
-    let mut fields = Vec::new();
+    let (mut fields, mut unused) = (Vec::new(), Vec::new());
     parser.json_fields(start, |parser, name, _| {
         let spot = parser.at();
-        let value = parser.json_value()?;
-        fields.extend(columns.field(Some(name), usize::MAX - 1).map(|field| (field, value, spot)));
+        let field = columns.field(Some(name), usize::MAX - 1);
+        let exact = matches!(field, Some(Field::Call | Field::Return)).then(|| parser.exact_decimal()).flatten();
+        let value = exact.map_or_else(|| parser.json_value(), Ok)?;
+        match field {
+            Some(field) => fields.push((field, value, spot)),
+            None => unused.push((name.into(), value, spot)),
+        }
         Ok(())
     })?;
-    Record::of(fields, start)
+    nested::flatten(&mut fields, &mut unused)?;
+    Record::with_unused(fields, unused, columns, start)
 }
 
 /// Whether a value is a list of micro-operations such as `[:r 1 nil]`.
@@ -327,7 +346,7 @@ fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>
         }
         _ => {
             let spot = parser.at();
-            let value = parser.value()?;
+            let value = exact_time(name, parser).map_or_else(|| parser.value(), Ok)?;
             fields.set(name, at, value, spot)
         }
     }
@@ -336,7 +355,7 @@ fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>
 /// A field of a JSON map, when the parser stands before its value.
 fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
     let spot = parser.at();
-    let value = parser.json_value()?;
+    let value = exact_time(name, parser).map_or_else(|| parser.json_value(), Ok)?;
     match (name, value) {
         ("type", Value::Text(kind)) => match Kind::named(&kind) {
             Some(kind) => once(&mut fields.kind, kind, name, at),
@@ -345,11 +364,27 @@ fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_
         ("type", _) => Err(Fault::new(spot, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
         ("f", Value::Nil) => Ok(()),
         ("f", function) => once(&mut fields.function, function_of(function), name, at),
-        (name, value) => fields.set(name, at, value, spot),
+        (name, value) => {
+            let is_unused = !value.is_nil() && !Fields::NAMES.contains(&name) && !conventions::is_statement(name);
+            if is_unused && !(Field::Time.may_be_called(name) && Stamp::of(&value).is_some()) {
+                fields.unused.push(name.into());
+            }
+            fields.set(name, at, value, spot)
+        }
     }
 }
 
+/// The value of a field that holds a decimal time, with all its digits.
+fn exact_time(name: &str, parser: &mut Parser<'_>) -> Option<Value> {
+    let is_time = name == "time" || (!Fields::NAMES.contains(&name) && Field::Time.may_be_called(name));
+    is_time.then(|| parser.exact_decimal()).flatten()
+}
+
 impl Fields {
+    /// The names that [`Fields::set`] reads.
+    const NAMES: [&str; 10] =
+        ["process", "value", "time", "index", "key", "error", "exception", "final?", "commit-ts", "commit_ts"];
+
     /// Sets the field whose name stands at byte `at` and whose value stands at byte `spot`; others
     /// mean nothing.
     fn set(&mut self, name: &str, at: usize, value: Value, spot: usize) -> Result<(), Fault> {
@@ -374,9 +409,10 @@ impl Fields {
                 (Value::Nil, _) => Ok(()),
                 (_, Some(time)) => once(&mut self.time, time, name, at),
                 (Value::Number(_), None) => Err(Fault::new(spot, ":time is out of range")),
-                (other, None) => {
-                    Err(Fault::new(spot, format!(":time must be a number, not {}", quote(&other.to_string()))))
-                }
+                (other, None) => Err(Fault::new(
+                    spot,
+                    format!(":time must be a number or an ISO 8601 time, not {}", quote(&other.to_string())),
+                )),
             },
             "commit-ts" | "commit_ts" => match whole(value, name, spot)? {
                 Some(time) => once(&mut self.committed, time, name, at),

@@ -91,7 +91,8 @@ pub struct Imported {
     pub independent: bool,
     /// The events, of one of our own histories.
     pub events: Vec<Event>,
-    /// Whether the last line of one of our own was cut off by a crash.
+    /// Whether the last line of one of our own was cut off by a crash, or the history was converted from a run that
+    /// was cut short.
     pub truncated: bool,
     /// What is to be known of how it was read.
     pub account: Account,

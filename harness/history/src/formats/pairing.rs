@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use smol_str::SmolStr;
+
 use super::answers::{self, Settled};
 use super::parser::quote;
 use super::record::Record;
@@ -9,7 +11,7 @@ use super::stamp::{Fineness, Stamp};
 use super::who::{Parties, Who};
 use super::{
     Account, Conventions, Format, Function, Imported, Moment, NemesisEntry, Operation, Options, Order, Place,
-    ReadError, Value, keys, names, order,
+    ReadError, Value, conventions, keys, names, order,
 };
 use crate::{Client, Event, Host, Op, Outcome, Process};
 
@@ -61,6 +63,8 @@ pub(super) struct Entry {
 /// How many operations of unnamed clients may be open at a time.
 const MAX_NAMELESS: usize = 4096;
 
+const NAMELESS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
+
 #[derive(Default)]
 pub(super) struct Pairing {
     operations: Vec<Operation>,
@@ -94,7 +98,15 @@ pub(super) struct Pairing {
     /// The events of our own histories, and whether the last line was cut off.
     events: Vec<Event>,
     truncated: bool,
+    /// Transactions that completed before any invocation, and the error that they are if an invocation follows.
+    uninvoked: Vec<Operation>,
+    uninvoked_error: Option<ReadError>,
+    /// Names of fields without a meaning; at most [`MAX_UNUSED`].
+    unused: Vec<SmolStr>,
 }
+
+/// How many unused fields are named.
+const MAX_UNUSED: usize = 16;
 
 /// Which operation each process has in progress.
 #[derive(Default)]
@@ -161,6 +173,26 @@ impl Pairing {
         self.account.remark(what, line);
     }
 
+    /// Notes that the last line was cut off, as by a crash of its writer. False if no entry came before it: then
+    /// the line is an error.
+    pub(super) fn cut_line(&mut self, at: Place) -> bool {
+        self.account.remark("incomplete last line, left out", at.line);
+        self.entries > 0 || !self.records.is_empty()
+    }
+
+    /// Notes fields that have a value and no meaning.
+    pub(super) fn unused(&mut self, names: &[SmolStr], at: Place) {
+        for name in names {
+            if !self.unused.contains(name) && self.unused.len() < MAX_UNUSED {
+                self.unused.push(name.clone());
+            }
+            match self.unused.contains(name) {
+                true => self.remark(&format!("values of the unused column \"{}\", left out", quote(name)), at.line),
+                false => self.remark("values of further unused columns, left out", at.line),
+            }
+        }
+    }
+
     /// A time in the unit in which all are counted. If that has to be a finer one, what was read is counted anew.
     #[inline]
     fn counted(&mut self, time: Stamp, at: Place) -> Result<i64, ReadError> {
@@ -168,17 +200,28 @@ impl Pairing {
         let needed = known.needed(time, self.latest);
         if needed != known {
             self.account.thousandths = needed.0;
-            self.latest *= needed.factor(known);
+            self.latest = self.latest.saturating_mul(needed.factor(known));
             let before = self.before.iter_mut().map(|(operation, _)| operation);
             let records = self.records.iter_mut().map(|(operation, ..)| operation);
             let operations = self.operations.iter_mut().chain(before).chain(records);
             recount(operations, &mut self.nemesis, needed.factor(known)).ok_or_else(|| too_far(time, at))?;
         }
+        if needed.rounds(time) {
+            self.account.remark("times with more decimal places than fit, rounded; equal times overlap", at.line);
+        }
         needed.count(time).ok_or_else(|| too_far(time, at))
     }
 
     /// Takes the entry that begins at a place. Entries come in the order of the text.
-    pub(super) fn push(&mut self, entry: Entry, at: Place) -> Result<(), ReadError> {
+    pub(super) fn push(&mut self, mut entry: Entry, at: Place) -> Result<(), ReadError> {
+        if entry.function == Function::Txn {
+            answers::fill_short_reads(&mut entry.value);
+        }
+        if entry.kind == Kind::Invoke
+            && let Some(error) = self.uninvoked_error.take()
+        {
+            return Err(error);
+        }
         // Old versions of Jepsen write -1 for "not yet numbered".
         if let Some(index) = entry.index.filter(|i| *i >= 0 && !self.by_time) {
             if let Some(last) = self.last_index.filter(|last| *last >= index) {
@@ -270,7 +313,38 @@ impl Pairing {
             self.crashes.push((entry.function, process, at));
             return Ok(());
         }
-        Err(self.not_invoked(process, at))
+        if !self.may_be_uninvoked(&entry) {
+            return Err(self.not_invoked(process, at));
+        }
+        if self.uninvoked_error.is_none() {
+            self.uninvoked_error = Some(self.not_invoked(process, at));
+        }
+        self.push_uninvoked(process, outcome, entry, moment);
+        Ok(())
+    }
+
+    /// Elle accepts histories of transactions that have completions only.
+    fn may_be_uninvoked(&self, entry: &Entry) -> bool {
+        self.operations.is_empty() && entry.function == Function::Txn && entry.asked.is_none() && !self.excerpt
+    }
+
+    /// Keeps a transaction without an invocation. As in the session formats it has no end, so that only its process
+    /// orders it.
+    fn push_uninvoked(&mut self, process: u64, outcome: Outcome, entry: Entry, moment: Moment) {
+        self.remark("transactions without an invocation, ordered only within their process", moment.line);
+        self.uninvoked.push(Operation {
+            process: Process(process),
+            client: None,
+            op: Op { f: entry.function, key: entry.key, value: answers::without_results(&entry.value) },
+            result: (outcome == Outcome::Ok).then_some(entry.value),
+            invoked: Moment { time_ns: None, ..moment },
+            completed: None,
+            outcome,
+            error: entry.error,
+            node: None,
+            term: None,
+            committed: entry.committed,
+        });
     }
 
     fn not_invoked(&self, process: u64, at: Place) -> ReadError {
@@ -295,6 +369,12 @@ impl Pairing {
                 self.begin(0, entry, moment, at);
                 Ok(())
             }
+            Kind::Complete(outcome) if self.may_be_uninvoked(&entry) => {
+                self.uninvoked_error.get_or_insert_with(|| at.error(NAMELESS_NOT_INVOKED));
+                self.nameless.push(self.uninvoked.len());
+                self.push_uninvoked(0, outcome, entry, moment);
+                Ok(())
+            }
             Kind::Complete(outcome) => {
                 let index = self.nameless_match(&entry).map_err(|message| at.error(message))?;
                 self.complete(index, outcome, entry, moment, at)
@@ -304,6 +384,7 @@ impl Pairing {
 
     /// Takes one whole operation. Those come in any order; their times tell it.
     pub(super) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
+        self.unused(&record.unused, at);
         let process = match Who::of(record.process) {
             Who::Number(number) => Some(number),
             Who::Named(name) => {
@@ -314,7 +395,7 @@ impl Pairing {
             Who::Nobody => None,
         };
         // Either may make the unit finer in which the other is counted.
-        for time in [Some(record.call), record.returned].into_iter().flatten() {
+        if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
             self.counted(time, at)?;
         }
         let call = self.counted(record.call, at)?;
@@ -382,7 +463,7 @@ impl Pairing {
         let found = match (&candidates[..], &exact[..]) {
             ([only], _) => *only,
             (_, [only]) => *only,
-            ([], _) => return Err("this completes an operation without :process that was not invoked".to_string()),
+            ([], _) => return Err(NAMELESS_NOT_INVOKED.to_string()),
             _ => return Err("without :process it can't be told which operation this completes".to_string()),
         };
         self.nameless_open.retain(|at| *at != found);
@@ -504,6 +585,8 @@ impl Pairing {
             }
             self.account.remark("infos of processes that had nothing in progress, left out", at.line);
         }
+        self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
+        self.operations.append(&mut self.uninvoked);
         let is_records = !self.records.is_empty();
         self.put_records();
         self.put_before();
@@ -527,6 +610,14 @@ impl Pairing {
                     self.account.remark("answers of false, taken as operations that did not happen", place.line);
                 }
             }
+        }
+        if (is_records || !self.unused.is_empty()) && conventions::lacks_values(&self.operations) {
+            let names: Vec<String> = self.unused.iter().map(|name| quote(name)).collect();
+            let unused = if names.is_empty() { String::new() } else { format!(" (unused: {})", names.join(", ")) };
+            let remedy =
+                if is_records { "name their column with --map value=COLUMN" } else { "call their field value" };
+            let first = Place { line: self.operations.first().map_or(1, |first| first.invoked.line), column: 1 };
+            return Err(first.error(format!("no operation has a value{unused}; {remedy}")));
         }
         let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
         if names && matches!(format, Format::Json | Format::Records) {

@@ -111,6 +111,18 @@ impl<'a> Parser<'a> {
         &self.text[start..self.at]
     }
 
+    /// Takes a decimal number with all its digits, for times that floating point would round. Takes nothing if
+    /// something else stands here.
+    pub(super) fn exact_decimal(&mut self) -> Option<Value> {
+        let start = self.at;
+        let token = self.token();
+        if token.contains('.') && token.len() <= MAX_DIGITS && number(token).is_some() {
+            return Some(Value::Number(token.into()));
+        }
+        self.at = start;
+        None
+    }
+
     /// The name of the keyword that begins here; `None`, and nothing taken, if none does.
     pub(super) fn keyword(&mut self) -> Result<Option<&'a str>, Fault> {
         if self.bytes.get(self.at) != Some(&b':') {

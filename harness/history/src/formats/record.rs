@@ -4,8 +4,11 @@
 //! Which field is which is told by its name, or by the user ([`Columns`]). This is the part that JSON,
 //! CSV and intervals share: it knows no notation.
 
+use smol_str::SmolStr;
+
 use super::answers::repeats;
 use super::number::number;
+use super::parser::quote;
 use super::stamp::Stamp;
 use super::{Fault, Function, Value};
 use crate::Outcome;
@@ -39,9 +42,12 @@ impl Field {
     /// Every field, with the name that users give it and the names by which it is recognized.
     const ALL: [(Field, &'static [&'static str]); 10] = [
         (Field::Process, &["process", "client", "clientid", "thread", "threadid", "worker", "pid", "proc", "session"]),
-        (Field::Function, &["f", "op", "operation", "function", "method", "action", "name"]),
+        (
+            Field::Function,
+            &["f", "op", "operation", "function", "method", "action", "name", "optype", "cmd", "command"],
+        ),
         (Field::Key, &["key", "k", "register", "object"]),
-        (Field::Value, &["value", "input", "arg", "args", "argument", "val", "v", "in"]),
+        (Field::Value, &["value", "input", "arg", "args", "argument", "val", "v", "in", "data", "payload"]),
         (Field::Result, &["result", "output", "out", "ret", "returned", "response"]),
         (Field::Call, &["call", "start", "begin", "invoke", "invoked", "calltime", "starttime", "started", "startns"]),
         (
@@ -49,13 +55,38 @@ impl Field {
             &["return", "end", "finish", "complete", "completed", "returntime", "endtime", "ended", "endns", "stop"],
         ),
         (Field::Type, &["type", "outcome", "status", "ok", "success", "succeeded"]),
-        (Field::Error, &["error", "err", "exception"]),
+        (Field::Error, &["error", "err", "exception", "errormessage", "errormsg", "errmsg", "errortext"]),
         (Field::Time, &["time", "timestamp", "ts", "t", "at", "timens", "timeus", "timems", "starttime"]),
     ];
 
     /// The field that a name means, whatever its case and its separators.
     pub fn named(name: &str) -> Option<Field> {
-        Field::ALL.into_iter().map(|(field, _)| field).find(|field| field.may_be_called(name))
+        let exact = Field::ALL.into_iter().map(|(field, _)| field).find(|field| field.may_be_called(name));
+        exact.or_else(|| {
+            // `completed_at`, `start_ms`, `End Time (s)`, `worker_id`
+            let name = normalized(name);
+            let has_stem = |field: Field, suffixes: &[&str]| {
+                suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|stem| field.may_be_called(stem))
+            };
+            let times = ["at", "time", "times", "timestamp", "ts", "s", "ms", "us", "ns", "timems", "timeus", "timens"];
+            let time = [Field::Call, Field::Return].into_iter().find(|field| has_stem(*field, &times));
+            time.or_else(|| match name.as_str() {
+                "calledat" => Some(Field::Call),
+                "returnedat" | "finishedat" | "finished" => Some(Field::Return),
+                _ => has_stem(Field::Process, &["id"]).then_some(Field::Process),
+            })
+        })
+    }
+
+    /// The field that an unknown name hints at, among those that change a verdict if they are left out.
+    fn resembled_by(name: &str) -> Option<Field> {
+        let name = normalized(name);
+        let hints: [(Field, &[&str]); 3] = [
+            (Field::Error, &["error", "exception", "failure", "timedout"]),
+            (Field::Type, &["status", "outcome", "success", "failed"]),
+            (Field::Key, &["key"]),
+        ];
+        hints.into_iter().find(|(_, parts)| parts.iter().any(|part| name.contains(part))).map(|(field, _)| field)
     }
 
     /// Whether people have this name for it.
@@ -73,6 +104,11 @@ impl Field {
     fn name(self) -> &'static str {
         Field::ALL.into_iter().find(|(field, _)| *field == self).map_or("field", |(_, names)| names[0])
     }
+}
+
+/// A name in lower case, without separators.
+fn normalized(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 /// Which field means what where names don't tell: the name of a field, or the number of a column, from
@@ -99,7 +135,9 @@ impl Columns {
     /// What is wrong if some column is none of these, which the first line has.
     pub(super) fn missing(&self, cells: &[&str]) -> Option<String> {
         let there = |column: &str| {
-            cells.contains(&column) || column.parse().is_ok_and(|place| (1..=cells.len()).contains(&place))
+            column.is_empty()
+                || cells.contains(&column)
+                || column.parse().is_ok_and(|place| (1..=cells.len()).contains(&place))
         };
         let (_, missing) = self.0.iter().find(|(_, column)| !there(column))?;
         Some(format!("there is no column {missing:?}, which --map names; there are {}", cells.join(", ")))
@@ -110,7 +148,7 @@ impl Columns {
         let is = |column: &str| match column.parse::<usize>() {
             // Another column may hold that number.
             Ok(number) if number > 0 && place < usize::MAX - 1 => number == place + 1,
-            _ => name == Some(column),
+            _ => name == Some(column) && !column.is_empty(),
         };
         let told = self.0.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
         // What is said of a field holds; another that looks like it is none then.
@@ -136,9 +174,40 @@ pub(super) struct Record {
     pub(super) error: Option<Value>,
     pub(super) call: Stamp,
     pub(super) returned: Option<Stamp>,
+    /// The names of fields that have a value and no meaning.
+    pub(super) unused: Vec<SmolStr>,
 }
 
+/// A field without a meaning: its name, its value and its byte offset.
+pub(super) type Unused = (SmolStr, Value, usize);
+
 impl Record {
+    /// Like [`Record::of`], and notes the unused fields. An unused field that looks like the error, outcome or key is
+    /// refused, unless the record has that field or `columns` decides it.
+    pub(super) fn with_unused(
+        fields: Vec<(Field, Value, usize)>,
+        mut unused: Vec<Unused>,
+        columns: &Columns,
+        at: usize,
+    ) -> Result<Record, Fault> {
+        unused.retain(|(_, value, _)| !value.is_nil());
+        let is_known = |field: Field| {
+            fields.iter().any(|(known, ..)| *known == field || (field, *known) == (Field::Error, Field::Type))
+                || columns.0.iter().any(|(known, _)| *known == field)
+        };
+        for (name, _, spot) in &unused {
+            if let Some(field) = Field::resembled_by(name).filter(|field| !is_known(*field)) {
+                let (name, field) = (quote(name), field.name());
+                let message = format!(
+                    "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
+                     --map {field}= to leave it out"
+                );
+                return Err(Fault::new(*spot, message));
+            }
+        }
+        Ok(Record { unused: unused.into_iter().map(|(name, ..)| name).collect(), ..Record::of(fields, at)? })
+    }
+
     /// The operation that fields say, each with its place in the text; the record begins at `at`.
     pub(super) fn of(fields: Vec<(Field, Value, usize)>, at: usize) -> Result<Record, Fault> {
         let take = |field: Field| fields.iter().find(|(of, ..)| *of == field).map(|(_, value, spot)| (value, *spot));
@@ -170,7 +239,7 @@ impl Record {
             Some((Value::Nil, _)) | None => Ok(None),
             Some((value, spot)) => match Stamp::of(value) {
                 Some(time) => Ok(Some(time)),
-                None => Err(Fault::new(spot, format!("{value} is no time: a number is needed"))),
+                None => Err(Fault::new(spot, format!("{value} is no time: a number or an ISO 8601 time is needed"))),
             },
         };
         let call = time(Field::Call)?.ok_or_else(|| missing("when it was called (call)"))?;
@@ -215,6 +284,7 @@ impl Record {
             error,
             call,
             returned,
+            unused: Vec::new(),
         })
     }
 }

@@ -17,8 +17,8 @@ use crate::{Op, Outcome, Process};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Step {
     pub(super) writes: bool,
-    pub(super) key: i64,
-    pub(super) value: i64,
+    pub(super) key: i128,
+    pub(super) value: i128,
 }
 
 /// A line of Plume's.
@@ -42,16 +42,25 @@ fn plume(line: &str) -> Option<Line<'_>> {
     let mut parts = rest.trim_start().strip_prefix('(')?.strip_suffix(')')?.split(',').map(str::trim);
     let mut next = || parts.next();
     let (key, value, session, transaction) = (next()?, next()?, next()?, next()?);
-    let step = Step { writes, key: key.parse().ok()?, value: value.parse().ok()? };
-    let known = transaction == "?" || transaction.parse::<i64>().is_ok();
+    let step = Step { writes, key: word(key)?, value: word(value)? };
+    let known = transaction == "?" || word(transaction).is_some();
     (known && next().is_none()).then_some(Line { step, session: session.parse().ok()?, transaction })
 }
 
 fn step(line: &str) -> Option<Step> {
     let (writes, rest) = kind(line)?;
     let mut words = rest.starts_with(char::is_whitespace).then(|| rest.split_whitespace())?;
-    let (key, value) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let (key, value) = (word(words.next()?)?, word(words.next()?)?);
     words.next().is_none().then_some(Step { writes, key, value })
+}
+
+/// A 64-bit number, signed or unsigned.
+fn word(text: &str) -> Option<i128> {
+    text.parse().ok().filter(|number| (i64::MIN.into()..=u64::MAX.into()).contains(number))
+}
+
+fn integer(number: i128) -> Value {
+    i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Int)
 }
 
 fn kind(line: &str) -> Option<(bool, &str)> {
@@ -70,7 +79,7 @@ struct Transaction {
 pub(super) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Imported, ReadError> {
     let mut transactions: Vec<Transaction> = Vec::new();
     // Which transaction each name of a session is.
-    let mut named: HashMap<(u64, i64), usize> = HashMap::new();
+    let mut named: HashMap<(u64, i128), usize> = HashMap::new();
     let (mut session, mut open) = (0, false);
     while let Some((start, end)) = source.line()? {
         let line = source.window()[start..end].trim();
@@ -88,11 +97,11 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
         } else {
             let found = plume(line);
             let mut place = |(session, name)| *named.entry((session, name)).or_insert(transactions.len());
-            let at = found.as_ref().map(|line| match line.transaction.parse::<i64>() {
+            let at = found.as_ref().map(|line| match word(line.transaction) {
                 // They have no names: each write may be another's.
-                Ok(-1) => (transactions.len(), Outcome::Fail),
-                Ok(name) => (place((line.session, name)), Outcome::Ok),
-                Err(_) => (place((line.session, i64::MIN)), Outcome::Info),
+                Some(-1) => (transactions.len(), Outcome::Fail),
+                Some(name) => (place((line.session, name)), Outcome::Ok),
+                None => (place((line.session, i128::MIN)), Outcome::Info),
             });
             (found.as_ref().map(|line| line.step), found.map_or(0, |line| line.session), at)
         };
@@ -114,7 +123,7 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
 
 fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
     let mut account = Account::default();
-    let zeros: HashSet<i64> = transactions
+    let zeros: HashSet<i128> = transactions
         .iter()
         .flat_map(|transaction| &transaction.steps)
         .filter(|step| step.writes && step.value == 0)
@@ -128,12 +137,12 @@ fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
                 account.remark("reads of 0, which nobody wrote, taken as what was there before the first write", line);
                 Value::Nil
             }
-            value => Value::Int(value),
+            value => integer(value),
         };
         let micro = |step: &Step, value| {
-            Value::Vector(vec![Value::keyword(if step.writes { "w" } else { "r" }), Value::Int(step.key), value])
+            Value::Vector(vec![Value::keyword(if step.writes { "w" } else { "r" }), integer(step.key), value])
         };
-        let asked = steps.iter().map(|step| micro(step, if step.writes { Value::Int(step.value) } else { Value::Nil }));
+        let asked = steps.iter().map(|step| micro(step, if step.writes { integer(step.value) } else { Value::Nil }));
         let value = Value::Vector(asked.collect());
         let result =
             (outcome == Outcome::Ok).then(|| Value::Vector(steps.iter().map(|step| micro(step, told(step))).collect()));

@@ -74,6 +74,11 @@ impl<R: Read> Source<R> {
         self.ended
     }
 
+    /// Whether byte `at` is on the last line, and that line has no line break.
+    pub(super) fn is_unterminated(&self, at: usize) -> bool {
+        self.ended && memchr::memchr2(b'\n', b'\r', &self.window.as_bytes()[at..]).is_none()
+    }
+
     /// Lets go of what was taken and reads more; nothing happens at the end.
     pub(super) fn more(&mut self) -> Result<(), ReadError> {
         self.mark(self.taken);

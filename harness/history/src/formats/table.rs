@@ -3,14 +3,17 @@
 
 use std::io::Read;
 
+use smol_str::{SmolStr, format_smolstr};
+
 use super::pairing::Pairing;
 use super::record::{self, Columns, Field, Record};
+use super::stamp::Stamp;
 use super::{Fault, ReadError, Source, Value};
 
 /// What may stand between columns.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// Which separator a heading has, if it names the times of operations.
+/// The separator of a heading: a line that names the function and the times of operations.
 pub(super) fn heading(line: &str) -> Option<char> {
     SEPARATORS.into_iter().find(|separator| record::has_times(line.split(*separator).map(unquoted)))
 }
@@ -19,12 +22,42 @@ fn unquoted(cell: &str) -> &str {
     cell.trim().trim_matches('"')
 }
 
+/// The separator that Excel's `sep=;` line declares.
+pub(super) fn declared_separator(line: &str) -> Option<char> {
+    let mut rest = line.trim_matches('"').strip_prefix("sep=")?.chars();
+    rest.next().filter(|separator| rest.all(|other| other == *separator))
+}
+
+/// The columns of a table, from its first row.
+struct Layout {
+    separator: char,
+    /// The name and the meaning of each column.
+    columns: Vec<(SmolStr, Option<Field>)>,
+    has_heading: bool,
+}
+
 pub(super) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
-    let mut fields: Option<(char, Vec<Option<Field>>, bool)> = None;
+    let mut layout: Option<Layout> = None;
+    let mut declared = None;
+    let mut titles = title_lines(source.window());
     while let Some((mut start, mut end)) = source.line()? {
+        let first = &source.window()[start..end];
+        if layout.is_none()
+            && let Some(separator) = declared_separator(first)
+        {
+            declared = Some(separator);
+            titles = titles.saturating_sub(1);
+            continue;
+        }
+        if titles > 0 {
+            titles -= 1;
+            if !is_empty_row(first) && !first.starts_with('#') {
+                pairing.remark("lines above the heading, left out", source.place(start).line);
+            }
+            continue;
+        }
         // A line break within quotes belongs to the cell.
         let quotes = |text: &str| text.matches('"').count() % 2 == 1;
-        let first = &source.window()[start..end];
         let mut open = quotes(first) && !first.starts_with('#');
         while open {
             let length = end - start;
@@ -33,12 +66,13 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
             open ^= quotes(&source.window()[start + length..end]);
         }
         let line = source.window()[start..end].trim_end_matches(['\r', '\n']);
-        if line.trim().is_empty() {
+        if is_empty_row(line) {
             continue;
         }
         if let Some(comment) = line.strip_prefix('#') {
-            let known = fields.as_ref().is_some_and(|(separator, meanings, _)| {
-                comment.matches(*separator).count() + 1 == meanings.len() && !comment.starts_with([' ', '#'])
+            let known = layout.as_ref().is_some_and(|layout| {
+                comment.matches(layout.separator).count() + 1 == layout.columns.len()
+                    && !comment.starts_with([' ', '#'])
             });
             if known {
                 let words = "this may be an operation or a comment: put the # in quotes, or a blank behind it";
@@ -46,39 +80,77 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
             }
             continue;
         }
-        let is_first = fields.is_none();
-        let (separator, meanings, is_heading) = fields.get_or_insert_with(|| columns_of(line, columns));
-        if is_first && meanings.iter().all(Option::is_none) {
+        let is_first = layout.is_none();
+        let layout = layout.get_or_insert_with(|| layout_of(line, declared, columns));
+        if is_first && layout.columns.iter().all(|(_, field)| field.is_none()) {
             return Err(source.locate(Fault::new(
                 start,
                 "this names no column that is known; --map says which is which, as in --map \
                  process=1,f=2,value=3,call=4,return=5",
             )));
         }
-        if is_first && let Some(missing) = columns.missing(&cells_of(line, *separator)) {
+        if is_first && let Some(missing) = columns.missing(&cells_of(line, layout.separator)) {
             return Err(source.locate(Fault::new(start, missing)));
         }
-        if is_first && *is_heading {
+        if is_first && layout.has_heading {
             continue;
         }
-        let record = row(line, start, *separator, meanings);
+        let record = row(line, start, layout, columns);
+        let is_short = || open || line.matches(layout.separator).count() + 1 < layout.columns.len();
+        if record.is_err() && is_short() && source.is_unterminated(start) && pairing.cut_line(source.place(start)) {
+            break;
+        }
         push(source, record, start, pairing)?;
     }
     Ok(())
 }
 
-/// The separator and the columns' meanings by the first line, and whether that is a heading.
-fn columns_of(line: &str, columns: &Columns) -> (char, Vec<Option<Field>>, bool) {
+/// Spreadsheets save an empty row as its separators.
+fn is_empty_row(line: &str) -> bool {
+    line.chars().all(|c| c.is_whitespace() || c == '"' || SEPARATORS.contains(&c))
+}
+
+/// How many lines, such as a title, may stand above the heading.
+const MAX_TITLE_LINES: usize = 16;
+
+/// The number of lines above the heading. Zero without a heading, or if a line above it has as many cells.
+pub(super) fn title_lines(text: &str) -> usize {
+    let mut widest = 0;
+    for (number, line) in text.lines().take(MAX_TITLE_LINES).enumerate() {
+        let width = line.split(SEPARATORS).filter(|cell| !unquoted(cell).is_empty()).count();
+        if heading(line).is_some() && !line.starts_with('#') {
+            return if widest < width { number } else { 0 };
+        }
+        widest = widest.max(width);
+    }
+    0
+}
+
+fn layout_of(line: &str, declared: Option<char>, columns: &Columns) -> Layout {
     let often = |separator: &char| line.matches(*separator).count();
-    let separator = heading(line).or(SEPARATORS.into_iter().max_by_key(often)).unwrap_or(',');
+    let separator = declared.or(heading(line)).or(SEPARATORS.into_iter().max_by_key(often)).unwrap_or(',');
     let cells = cells_of(line, separator);
-    let named = |(place, name): (usize, &&str)| columns.field(Some(name), place);
-    let fields: Vec<Option<Field>> = cells.iter().enumerate().map(named).collect();
-    // A heading has no numbers where times are.
-    let times = cells.iter().zip(&fields).filter(|(_, field)| matches!(field, Some(Field::Call | Field::Return)));
-    let is_heading =
-        times.into_iter().all(|(cell, _)| !matches!(record::plain(cell), Value::Int(_) | Value::Number(_)));
-    (separator, fields, is_heading)
+    let fields: Vec<_> = cells.iter().enumerate().map(|(place, name)| columns.field(Some(name), place)).collect();
+    // A heading has no times in the columns of times.
+    let mut times = cells.iter().zip(&fields).filter(|(_, field)| matches!(field, Some(Field::Call | Field::Return)));
+    let has_heading = times.all(|(cell, _)| Stamp::of(&with_decimal_point(record::plain(cell))).is_none());
+    let name = |place: usize| match cells[place] {
+        name if has_heading && !name.is_empty() => name.into(),
+        _ => format_smolstr!("{}", place + 1),
+    };
+    let columns = fields.into_iter().enumerate().map(|(place, field)| (name(place), field)).collect();
+    Layout { separator, columns, has_heading }
+}
+
+/// Turns `1,5` into `1.5`.
+fn with_decimal_point(value: Value) -> Value {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    match value.as_text().and_then(|text| text.split_once(',')) {
+        Some((whole, fraction)) if is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction) => {
+            record::plain(&format!("{whole}.{fraction}"))
+        }
+        _ => value,
+    }
 }
 
 /// The cells of the first line, without their quotes.
@@ -87,8 +159,12 @@ fn cells_of(line: &str, separator: char) -> Vec<&str> {
 }
 
 /// The operation of a line that begins at byte `at`.
-fn row(line: &str, at: usize, separator: char, meanings: &[Option<Field>]) -> Result<Record, Fault> {
-    let cells = cells(line, at, separator)?;
+fn row(line: &str, at: usize, layout: &Layout, columns: &Columns) -> Result<Record, Fault> {
+    let meanings = &layout.columns;
+    let mut cells = cells(line, at, layout.separator)?;
+    while cells.len() > meanings.len() && cells.last().is_some_and(|(value, _)| value.is_nil()) {
+        cells.pop();
+    }
     if cells.len() > meanings.len() {
         return Err(Fault::new(cells[meanings.len()].1, "there are more columns than in the first line"));
     }
@@ -97,8 +173,17 @@ fn row(line: &str, at: usize, separator: char, meanings: &[Option<Field>]) -> Re
         let (here, there) = (cells.len(), meanings.len());
         return Err(Fault::new(at, format!("there are {here} columns, and {there} in the first line")));
     }
-    let fields = cells.into_iter().zip(meanings);
-    Record::of(fields.filter_map(|((value, spot), field)| Some(((*field)?, value, spot))).collect(), at)
+    let (mut fields, mut unused) = (Vec::new(), Vec::new());
+    for ((value, spot), (name, field)) in cells.into_iter().zip(meanings) {
+        let is_time = matches!(field, Some(Field::Call | Field::Return));
+        let has_decimal_comma = layout.separator == ';' || (is_time && layout.separator != ',');
+        let value = if has_decimal_comma { with_decimal_point(value) } else { value };
+        match field {
+            Some(field) => fields.push((*field, value, spot)),
+            None => unused.push((name.clone(), value, spot)),
+        }
+    }
+    Record::with_unused(fields, unused, columns, at)
 }
 
 /// The cells of a line, each with its place. Quotes say nothing of what a cell is: some writers put all in them.

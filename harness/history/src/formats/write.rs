@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, Write};
 
+use super::conventions::Stated;
 use super::json::{self, Json};
 use super::parser::is_token;
 use super::{Conventions, Format, Function, Imported, Known, Moment, NemesisEntry, Operation, Value, names};
@@ -67,12 +68,17 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         _ => with_ends(history, losses),
     };
     let history = &*ended;
+    let stated = Stated::needed(history, format);
     if format != Format::JsonLines {
-        // EDN has comments: ours says what holds, which we read, and others don't.
-        conventions(history, Conventions::of(format), format != Format::Edn, losses);
+        // Other tools don't read what we state, so that the loss is still listed.
+        let implied = Conventions::for_operations(format, &history.operations);
+        conventions(history, implied, stated.conventions(implied) != history.conventions, losses);
     }
-    if format == Format::Edn && history.conventions != Conventions::of(format) {
-        writeln!(to, "{}", history.conventions.comment())?;
+    if history.is_cut_short() && !matches!(format, Format::Edn | Format::Json | Format::JsonLines) {
+        losses.add("that the run was cut short", 0, true);
+    }
+    if format == Format::Edn {
+        to.write_all(stated.edn_comments().as_bytes())?;
     }
     if format == Format::Json {
         let both = names::in_both_ways(&history.operations).len();
@@ -89,7 +95,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
         Format::JsonLines => events(history, to, losses),
         Format::Porcupine => porcupine::write(history, to, losses),
         Format::Plume | Format::Sessions | Format::DbCop => sessions::write(history, format, to, losses),
-        Format::Edn | Format::Json => maps(history, format, to),
+        Format::Edn | Format::Json => maps(history, format, &stated, to),
         Format::JepsenLog | Format::HistoryText => columns(history, format, to, losses),
         Format::Records | Format::Csv | Format::Calls | Format::Intervals => {
             let first = history.operations.first().map_or(0, |operation| operation.invoked.line);
@@ -263,7 +269,7 @@ fn name(name: &str) -> Value {
     if is_token(name) { Value::Keyword(name.into()) } else { Value::Text(name.into()) }
 }
 
-fn maps(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<()> {
+fn maps(history: &Imported, format: Format, stated: &Stated, to: &mut dyn Write) -> io::Result<()> {
     for (index, entry) in entries(history).iter().enumerate() {
         let row = row(history, entry, history.independent);
         if format == Format::Edn {
@@ -309,6 +315,9 @@ fn maps(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<()
             }
             if row.is_final {
                 write!(to, ",\"final?\":true")?;
+            }
+            if index == 0 {
+                to.write_all(stated.json_fields().as_bytes())?;
             }
         }
         writeln!(to, "}}")?;
