@@ -31,6 +31,13 @@ pub fn columns(bytes: &[u8]) {
     read_as(Some(Format::HistoryText), bytes);
 }
 
+/// Records, calls and transactions by session.
+pub fn records(bytes: &[u8]) {
+    for format in [Format::Records, Format::Csv, Format::Calls, Format::Intervals, Format::Plume, Format::Sessions] {
+        read_as(Some(format), bytes);
+    }
+}
+
 /// Our own events.
 pub fn own(bytes: &[u8]) {
     read_as(Some(Format::JsonLines), bytes);
