@@ -9,7 +9,8 @@ use duress_history::formats::plain::{Numbers, Plain};
 use duress_history::{Operation, Outcome, Value};
 use duress_plug::{Opt, Opts};
 use duress_transactions::{
-    Anomaly, Doubt, Kind, Level, Levels, Limits, Read, Story, check, in_time, read, read_numbers, replay, sets, verify,
+    Anomaly, Doubt, Kind, Level, Levels, Limits, Read, Story, check_requested, in_time, read, read_numbers, replay,
+    sets, verify,
 };
 
 use crate::budget::Deadline;
@@ -177,21 +178,21 @@ impl Transactions {
     /// What is to be said of a history that was read, whose operations are asked for where they are told.
     fn report_of(&self, read: &Read<'_>, operation: &Told<'_>, settings: &Settings, deadline: Deadline) -> Report {
         let name = self.name();
-        let found = check(&read.history, Limits { until: deadline.at() }, settings.certify);
+        let asked = match settings.isolation {
+            levels if levels.is_empty() => Levels::of(self.level.unwrap_or(Level::StrictSerializable)),
+            levels => levels,
+        };
+        let found = check_requested(&read.history, asked, Limits { until: deadline.at() }, settings.certify);
         if found.committed == 0 {
             return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
         }
         if settings.certify
-            && let Err(refuted) = confirm(read, &found)
+            && let Err(refuted) = confirm(read, &found, asked, deadline)
         {
             let mut report = Report::unknown(name, Class::Infrastructure, "The verifier refutes what was found.");
             report.explanation.push(refuted);
             return report;
         }
-        let asked = match settings.isolation {
-            levels if levels.is_empty() => Levels::of(self.level.unwrap_or(Level::StrictSerializable)),
-            levels => levels,
-        };
         let names = |levels: Vec<Level>| words::list(&levels.iter().map(|l| l.name()).collect::<Vec<_>>(), 9);
         let committed = words::count(found.committed, "transaction");
         let are = if found.committed == 1 { "is" } else { "are" };
@@ -297,7 +298,15 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<(Report, 
 }
 
 /// Has all that was found confirmed by the small checker.
-fn confirm(read: &Read<'_>, found: &duress_transactions::Report) -> Result<(), String> {
+fn confirm(
+    read: &Read<'_>,
+    found: &duress_transactions::Report,
+    asked: Levels,
+    deadline: Deadline,
+) -> Result<(), String> {
+    for level in asked.iter().filter(|level| found.holds.has(*level)) {
+        read.history.verify_level(level, deadline.at()).map_err(|refuted| format!("{level}: {}", refuted.0))?;
+    }
     for anomaly in &found.anomalies {
         verify(&read.history, anomaly).map_err(|refuted| format!("{}: {}", anomaly.name(), refuted.0))?;
     }

@@ -1,7 +1,7 @@
 //! From a history to all that can be said of its isolation.
 
 use std::cell::OnceCell;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::anomaly::{Anomaly, Evidence, Phenomenon};
 use crate::components::{Clock, Components};
@@ -60,6 +60,35 @@ pub fn check(history: &History, limits: Limits, certify: bool) -> Report {
     check_levels(history, Levels::ALL, limits, certify)
 }
 
+/// The largest history, in micro-operations, that is also checked against levels that were not requested. The linear
+/// passes cannot be interrupted, so on a longer history they alone would cost more than a tenth of the first check.
+const MAX_SURVEY_STEPS: usize = 20_000;
+
+/// The least time allowed for levels that were not requested, so that reports on short histories are complete.
+const MIN_SURVEY_TIME: Duration = Duration::from_millis(250);
+
+/// Decides the `requested` levels with the whole budget. A short history is then checked against all other levels,
+/// for a tenth as long again.
+pub fn check_requested(history: &History, requested: Levels, limits: Limits, certify: bool) -> Report {
+    let start = Instant::now();
+    let answer = check_levels(history, requested, limits, certify);
+    let decided = |report: &Report| report.holds.or(report.violated);
+    let out_of_time = |report: &Report| report.doubt == Some(Doubt::OutOfTime);
+    if decided(&answer) == Levels::ALL || out_of_time(&answer) || history.micro_operations() > MAX_SURVEY_STEPS {
+        return answer;
+    }
+    let allowed = Instant::now() + (start.elapsed() / 10).max(MIN_SURVEY_TIME);
+    let until = limits.until.map_or(allowed, |until| until.min(allowed));
+    let survey = check(history, Limits { until: Some(until) }, certify);
+    // After the deadline, the survey's counterexamples may be less minimal than those of the answer.
+    let in_time = !out_of_time(&survey) && Instant::now() < until;
+    if in_time && decided(&survey).or(decided(&answer)) == decided(&survey) {
+        Report { doubt: answer.doubt, ..survey }
+    } else {
+        answer
+    }
+}
+
 /// Checks a history against some levels. What is cheap to know is told of the others, too.
 pub fn check_levels(history: &History, asked: Levels, limits: Limits, certify: bool) -> Report {
     let facts = Facts::new(history);
@@ -69,7 +98,11 @@ pub fn check_levels(history: &History, asked: Levels, limits: Limits, certify: b
         check.violates(anomaly.level());
     }
     check.report.anomalies.clone_from(&facts.anomalies);
-    if let Err(OutOfTime) = check.cycles(certify) {
+    // A weak level that holds needs no search for cycles.
+    let strongest = asked.strongest();
+    if strongest.iter().all(|level| weak::proves(&facts, *level, limits.until)) {
+        strongest.into_iter().for_each(|level| check.holds(level));
+    } else if let Err(OutOfTime) = check.cycles(certify) {
         check.report.doubt = Some(Doubt::OutOfTime);
     }
     check.report.anomalies.sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));

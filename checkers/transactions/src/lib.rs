@@ -31,7 +31,7 @@ mod weak;
 mod write;
 
 pub use anomaly::{Anomaly, Because, Evidence, Link, Phenomenon};
-pub use check::{Doubt, Limits, Report, check, check_levels};
+pub use check::{Doubt, Limits, Report, check, check_levels, check_requested};
 pub use graph::Why;
 pub use history::{Builder, End, History, Kind, NONE, Reused, Step, Transaction, What};
 pub use level::{Level, Levels, Order};

@@ -87,7 +87,7 @@ pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, until: Option<Instant>) -> O
             return Outcome::TooLarge;
         }
         let Some(matrix) = Matrix::new(puzzle) else {
-            return Outcome::Contradiction(explain(puzzle, known, &reasons, None));
+            return Outcome::Contradiction(explain(puzzle, known, &reasons, None, until));
         };
         let before = puzzle.edges.len();
         let mut contradiction = None;
@@ -121,7 +121,7 @@ pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, until: Option<Instant>) -> O
         if let Some(both) = contradiction {
             // What this round added is not needed for it.
             puzzle.edges.truncate(before);
-            return Outcome::Contradiction(explain(puzzle, known, &reasons, Some(both)));
+            return Outcome::Contradiction(explain(puzzle, known, &reasons, Some(both), until));
         }
         if puzzle.edges.len() == before {
             return Outcome::Fine;
@@ -140,12 +140,13 @@ struct Reason {
 }
 
 /// The transactions from which a contradiction follows: those of its cycles, and of the cycles that had
-/// decided their edges.
+/// decided their edges. Empty, which stands for all transactions, if the deadline passes first.
 fn explain(
     puzzle: &Puzzle<'_, '_>,
     known: usize,
     reasons: &[Reason],
     both: Option<((u32, u32), (u32, u32))>,
+    until: Option<Instant>,
 ) -> Vec<u32> {
     let mut rows: Vec<Vec<(u32, u32)>> = vec![Vec::new(); puzzle.nodes];
     for (number, (from, to)) in puzzle.edges.iter().enumerate() {
@@ -159,7 +160,8 @@ fn explain(
         None => {
             // Some edge of the last round closes a cycle by itself.
             let last = reasons.last().map_or(0, |reason| reason.before);
-            let closes = |edge: &&(u32, u32)| !way(&rows, edge.1, edge.0, puzzle.edges.len()).is_empty();
+            let components = Components::new(&puzzle.graph(), Mask::of(&[Why::Forced]), None);
+            let closes = |edge: &&(u32, u32)| edge.0 != edge.1 && components.of(edge.0) == components.of(edge.1);
             let closing = puzzle.edges[last..].iter().find(closes).copied();
             open.extend(closing.map(|edge| (edge, puzzle.edges.len())));
             // It was itself decided by something.
@@ -170,6 +172,9 @@ fn explain(
         }
     }
     while let Some(((from, to), before)) = open.pop_front() {
+        if until.is_some_and(|until| Instant::now() >= until) {
+            return Vec::new();
+        }
         core.extend([from, to]);
         for (node, edge) in way(&rows, to, from, before) {
             core.push(node);
