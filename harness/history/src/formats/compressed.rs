@@ -5,11 +5,10 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::rc::Rc;
 
 use flate2::bufread::MultiGzDecoder;
-use lzma_rust2::XzReader;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-use super::{binary, dbcop, store, utf16};
+use super::{binary, dbcop, store, utf16, xz};
 
 /// Text up to this size is taken however well it was compressed, in bytes.
 const ALWAYS: u64 = 64 << 20;
@@ -40,7 +39,7 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
     match magic {
         [0x1f, 0x8b, ..] => Some(Compression::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Compression::Zstd),
-        [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Compression::Xz),
+        _ if magic.starts_with(&xz::MAGIC) => Some(Compression::Xz),
         // A frame to be skipped, which may come first.
         [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some(Compression::Zstd),
         _ => None,
@@ -79,7 +78,7 @@ pub(super) fn decompress<'r>(from: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
     let text: Box<dyn Read + 'r> = match compression {
         Compression::Gzip => Box::new(MultiGzDecoder::new(counted)),
         Compression::Zstd => Box::new(Frames::new(counted)),
-        Compression::Xz => Box::new(XzReader::new(counted, true)),
+        Compression::Xz => Box::new(xz::Decoder::new(counted)),
     };
     Box::new(Guarded { text, length: 0, compressed })
 }

@@ -56,6 +56,7 @@ mod table;
 mod utf16;
 mod who;
 mod write;
+mod xz;
 
 use std::io::Read;
 
