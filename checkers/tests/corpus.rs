@@ -23,6 +23,7 @@ fn every_reader_survives_its_corpus() {
     assert!(play("edn", entries::edn) >= 10);
     assert!(play("json", entries::json) >= 8);
     assert!(play("columns", entries::columns) >= 5);
+    assert!(play("records", entries::records) >= 6);
     assert!(play("own", entries::own) >= 4);
 }
 

@@ -11,6 +11,7 @@
 pub mod containers;
 mod core;
 pub mod counter;
+mod etcd;
 mod excerpt;
 pub mod forward;
 mod judgements;
@@ -61,6 +62,7 @@ const ALL: &[&dyn Judge] = &[
     &Linearizable(Containers(containers::Discipline::Bag)),
     &Linearizable(log::Logs),
     &Linearizable(kv::KeyValue),
+    &etcd::Etcd,
     &Transactions { kind: duress_transactions::Kind::ListAppend, level: None },
     &Transactions { kind: duress_transactions::Kind::Register, level: None },
     &transactions::Sets,

@@ -150,6 +150,7 @@ impl Look<'_> {
     fn candidates(&self) -> (&'static [Kind], &'static str) {
         let only = |names: &[&str]| self.functions.iter().all(|function| names.contains(function));
         match () {
+            _ if self.has("etcd") => (&[&["etcd"]], "the operations are etcd requests"),
             _ if self.sends
                 || self.has_any(&["send", "poll"]) && self.has_any(&["assign", "subscribe", "txn"])
                 || self.has("send") && self.has("poll") =>
