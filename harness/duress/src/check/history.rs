@@ -97,8 +97,13 @@ pub(super) fn check(
 /// An unknown report if this is the history of a Duress run that was cut short or whose target did not recover. An
 /// excerpt is not expected to contain the end of its run.
 pub(super) fn unfinished(history: &Imported) -> Option<Report> {
-    let is_whole_run = history.format == Format::JsonLines && !history.account.excerpt;
-    is_whole_run.then(|| duress_checkers::unfinished(&Run::imported(history)))?
+    match history.format {
+        _ if history.account.excerpt => None,
+        Format::JsonLines => duress_checkers::unfinished(&Run::imported(history)),
+        _ => history.truncated.then(|| {
+            Report::unknown("complete", Class::Inconclusive, "The history was converted from a run that was cut short.")
+        }),
+    }
 }
 
 /// Checks a history against every model that fits it, and merges their reports into one.

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use duress_history::formats::plain::{self, Part, Plain, Text};
 use duress_history::formats::{
-    Columns, Failed, Field, Format, Imported, Keys, NilRead, Options, Order, ReadError, merge, read_again, read_from,
+    Columns, Failed, Field, Format, Imported, Keys, NilRead, Options, Order, ReadError, is_history_directory, merge,
+    open_directory, read_again, read_from,
 };
 
 use crate::exit::Failure;
@@ -191,7 +192,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
 pub(crate) enum Input {
     /// A run of ours.
     Run(RunDir),
-    /// A file.
+    /// A file, or a directory with one file per client.
     File(PathBuf),
     /// Standard input.
     Standard,
@@ -227,7 +228,7 @@ impl Input {
                 return Ok(Input::Run(run));
             }
             for name in STORED {
-                for ending in ["", ".gz", ".zst"] {
+                for ending in ["", ".gz", ".zst", ".xz"] {
                     let file = directory.join(format!("{name}{ending}"));
                     if file.is_file() {
                         return Ok(Input::File(file));
@@ -235,8 +236,12 @@ impl Input {
                 }
             }
         }
+        if is_history_directory(path) {
+            return Ok(Input::File(path.to_path_buf()));
+        }
         Err(Failure::Usage(format!(
-            "{} is neither a run directory (no scenario.yaml and history.jsonl) nor a Jepsen store (no {})",
+            "{} is neither a run directory (no scenario.yaml and history.jsonl) nor a Jepsen store (no {}), and has no \
+             Cobra logs (T*.log) or etcd report (client-*/operations.json)",
             path.display(),
             STORED.join(", ")
         )))
@@ -275,7 +280,7 @@ impl Input {
 
     /// Reads the history.
     pub(crate) fn read(&self, reading: &Reading) -> Result<ReadHistory, Failure> {
-        let Opened { name, bytes, from } = self.open()?;
+        let Opened { name, bytes, from } = self.open(reading)?;
         let start = Instant::now();
         let history = read_from(from, &reading.options()).map_err(|error| unreadable(&name, &error))?;
         reading.require_obeyed(&name, history.format)?;
@@ -285,7 +290,7 @@ impl Input {
     /// Reads the history if it is a long one of plain registers. If not, or if that doesn't suffice, it has to
     /// be read by other means: what can't be opened again is given back for that.
     pub(crate) fn read_plain(&self, reading: &Reading) -> Result<(Option<(ReadHistory, Plain)>, Kept), Failure> {
-        let Opened { name, bytes, from } = self.open()?;
+        let Opened { name, bytes, from } = self.open(reading)?;
         let keep = !self.is_there_again();
         let start = Instant::now();
         let (plain, text) = plain::read(from, &reading.options(), keep).map_err(|error| unreadable(&name, &error))?;
@@ -297,14 +302,20 @@ impl Input {
 
     /// Reads the operations on some keys of a plain history once more, if it is there again.
     pub(crate) fn read_part(&self, reading: &Reading, plain: &Plain, keys: &[u32]) -> Option<Part> {
-        let mut again = self.is_there_again().then(|| self.open().ok())??;
+        let mut again = self.is_there_again().then(|| self.open(reading).ok())??;
         plain::on_keys(&mut again.from, &reading.options(), plain, keys)
     }
 
-    fn open(&self) -> Result<Opened<Box<dyn Read>>, Failure> {
+    fn open(&self, reading: &Reading) -> Result<Opened<Box<dyn Read>>, Failure> {
         match self {
             Input::Standard => {
                 Ok(Opened { name: "standard input".to_string(), bytes: None, from: Box::new(std::io::stdin().lock()) })
+            }
+            Input::File(path) if path.is_dir() => {
+                let name = path.display().to_string();
+                let from =
+                    open_directory(path, reading.max_bytes).map_err(|e| Failure::Usage(format!("can't read {e}")))?;
+                Ok(Opened { name, bytes: None, from })
             }
             Input::File(path) => open(path),
             Input::Run(run) => open(&run.history()),

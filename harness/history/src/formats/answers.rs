@@ -225,3 +225,12 @@ fn is_assent(said: &Value) -> bool {
 fn same_kind(a: &Value, b: &Value) -> bool {
     std::mem::discriminant(a) == std::mem::discriminant(b)
 }
+
+/// Whether a value is a list of `[:send ...]` and `[:poll ...]` micro-operations.
+pub(super) fn is_kafka_transaction(value: &Value) -> bool {
+    let is_step = |step: &Value| match step.as_sequence() {
+        Some([Value::Keyword(f) | Value::Text(f), ..]) => f == "send" || f == "poll",
+        _ => false,
+    };
+    value.as_sequence().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
+}

@@ -25,7 +25,7 @@ pub fn open_directory(directory: &Path, limit: u64) -> io::Result<Box<dyn Read>>
             text.extend(binary::text(bytes, Binary::Cobra { session }, limit).map_err(named)?);
         }
         if text.len() as u64 > limit {
-            return Err(io::Error::other(format!("the history is longer than {limit} bytes")));
+            return Err(io::Error::other(format!("{}: the history is longer than {limit} bytes", directory.display())));
         }
     }
     Ok(Box::new(Cursor::new(text)))

@@ -558,6 +558,12 @@ impl Pairing {
                 self.answers.push((index as u32, entry.value.clone()));
             }
             operation.result = Some(entry.value);
+        } else if entry.asked.is_none()
+            && entry.value != operation.op.value
+            && answers::is_kafka_transaction(&entry.value)
+        {
+            // Kafka transactions report offsets and polled messages even if they abort.
+            operation.result = Some(entry.value);
         } else if operation.error.is_none()
             && matches!(entry.value, Value::Keyword(_))
             && entry.value != operation.op.value

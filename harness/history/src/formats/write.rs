@@ -244,7 +244,7 @@ fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
         Entry::Complete(operation) => {
             let value = match operation.outcome {
                 Outcome::Ok => operation.result.as_ref().unwrap_or(&Value::Nil),
-                Outcome::Fail | Outcome::Info => &operation.op.value,
+                Outcome::Fail | Outcome::Info => operation.result.as_ref().unwrap_or(&operation.op.value),
             };
             let at = operation.completed.unwrap_or(operation.invoked);
             of(operation, outcome(operation.outcome), value, at, operation.error.as_ref())

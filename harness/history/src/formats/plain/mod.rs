@@ -179,10 +179,11 @@ impl Feed {
         let json = format == Format::Json;
         // Short histories are read at once by anybody, and most that aren't plain show it soon.
         let long = first.len() + self.rest.len() >= self.size;
-        if long && (json || format == Format::Edn) {
+        if long && (json || format == Format::Edn) && !super::states_conventions(&first) {
             let line = first.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
             if begins::<Pairs>(line, json) {
-                return self.together::<Pairs>(text, first, json)?.finish().map(|paired| paired.plain(format));
+                let paired = self.together::<Pairs>(text, first, json)?.finish(Conventions::of(format).nil_read)?;
+                return Some(paired.plain(format));
             }
             if begins::<Transactions>(line, json) {
                 return self.together::<Transactions>(text, first, json)?.finish(format);
@@ -287,7 +288,7 @@ impl<T: Together> Crew<T> {
 fn examples(format: Format, entries: u32, independent: bool, operations: Vec<Operation>) -> Imported {
     Imported {
         format,
-        conventions: Conventions::of(format),
+        conventions: Conventions::for_operations(format, &operations),
         operations,
         nemesis: Vec::new(),
         entries: entries.into(),

@@ -5,7 +5,7 @@ use super::part::Indexed;
 use super::scan::{Layout, Line, NIL, Said, Scanned, Scanner, What};
 use super::{Kind, Moment, Numbers, Op, Operation as Example, Outcome, Plain, Value, examples};
 use crate::Function;
-use crate::formats::Format;
+use crate::formats::{Format, NilRead};
 use crate::registers::{Action, History, Operation, PENDING};
 
 /// Processes and keys have numbers below this; more are not plain.
@@ -202,8 +202,8 @@ impl Pairs {
             (Outcome::Ok, What::Read, Said::One(value)) => {
                 (operation.action, operation.returned) = (Action::Read(value), self.entries);
             }
-            // It may be that nothing was there, or that nobody said what.
-            (Outcome::Ok, What::Read, Said::Nil) => operation.key = GONE,
+            // `finish` discards it if the format's convention says so.
+            (Outcome::Ok, What::Read, Said::Nil) => operation.returned = self.entries,
             (Outcome::Ok, What::Write | What::Cas, _) if repeated || said == Said::Nil => {
                 operation.returned = self.entries;
             }
@@ -217,7 +217,7 @@ impl Pairs {
     }
 
     /// What came of it; `None` if it was not plain after all.
-    pub(super) fn finish(mut self) -> Option<Paired> {
+    pub(super) fn finish(mut self, nil_read: NilRead) -> Option<Paired> {
         if self.order.contradicts() {
             return None;
         }
@@ -225,7 +225,8 @@ impl Pairs {
         let mut seen = vec![false; self.known_keys.max(1) as usize];
         self.operations.retain(|operation| {
             let unseen = operation.returned == PENDING && matches!(operation.action, Action::Read(_));
-            let tells = operation.key != GONE && !unseen;
+            let discarded = nil_read == NilRead::Unknown && operation.action == Action::Read(NIL);
+            let tells = operation.key != GONE && !unseen && !discarded;
             if tells {
                 seen[operation.key as usize] = true;
             }
@@ -234,7 +235,8 @@ impl Pairs {
         // Where nobody has looked nothing can be judged; and who looks tells where keys are.
         let looked =
             |operation: &Operation| operation.returned != PENDING && !matches!(operation.action, Action::Write(_));
-        if !self.operations.iter().any(looked) {
+        let has_value = |operation: &Operation| !matches!(operation.action, Action::Read(NIL) | Action::Write(NIL));
+        if !self.operations.iter().any(looked) || !self.operations.iter().any(has_value) {
             return None;
         }
         Some(Paired {
