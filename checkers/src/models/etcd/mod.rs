@@ -2,6 +2,8 @@
 //!
 //! All keys share one revision counter, so the history is searched as a whole. Watches and the WAL are not examined.
 
+mod describe;
+mod revisions;
 mod store;
 mod wire;
 
@@ -10,16 +12,19 @@ use std::sync::Arc;
 use duress_history::Outcome;
 use duress_history::formats::{Known, Operation};
 
+use self::revisions::Revisions;
 use self::store::{Request, Response, Step, Store};
-use super::forward;
-use super::object::{Call, Entries, Linearizable, Object};
+use super::object::{Call, Entries, Found, Linearizable, Object};
 use super::values::Values;
 use crate::budget::Deadline;
-use crate::{Class, Judge, Report, Run, Settings, wgl};
+use crate::{Class, Judge, Report, Run, Settings, Verdict, wgl};
 
 const NAME: &str = "etcd";
 const ABOUT: &str =
     "etcd's key-value API as its robustness reports record it: ranges, transactions, leases, compaction";
+
+/// How many operations of a counterexample are listed, counted from its end.
+const MAX_LISTED: usize = 12;
 
 /// The `etcd` model.
 pub(crate) struct Etcd;
@@ -34,11 +39,27 @@ impl Judge for Etcd {
     }
 
     fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
-        match missing_writes(&history.operations) {
-            Some(summary) => Report::unknown(NAME, Class::Inconclusive, summary),
-            None => Linearizable(Etcd).judge(history, settings),
+        if let Some(summary) = missing_writes(&history.operations) {
+            return Report::unknown(NAME, Class::Inconclusive, summary);
         }
+        let mut report = Linearizable(Etcd).judge(history, settings);
+        match report.verdict {
+            Verdict::Valid => report.explanation.push("Watches and the WAL were not examined.".into()),
+            Verdict::Invalid => report.explanation = counterexample(&history.operations, &report.core),
+            Verdict::Unknown => {}
+        }
+        report
     }
+}
+
+fn counterexample(operations: &[Operation], core: &[usize]) -> Vec<String> {
+    let listed = &core[core.len().saturating_sub(MAX_LISTED)..];
+    let heading = match listed.len() < core.len() {
+        true => format!("The last {} of {} operations that can't be put in any order:", listed.len(), core.len()),
+        false => "These operations can't be put in any order:".into(),
+    };
+    let lines = listed.iter().filter_map(|at| describe::operation(operations.get(*at)?));
+    std::iter::once(heading).chain(lines.map(|line| format!("  {line}"))).collect()
 }
 
 /// Explains why a history is only a part of a report, if its revisions show that: it has fewer writes than revisions,
@@ -46,8 +67,12 @@ impl Judge for Etcd {
 fn missing_writes(operations: &[Operation]) -> Option<String> {
     let revisions = || operations.iter().filter_map(|o| wire::number(o.result.as_ref()?, "Revision").ok());
     let last = revisions().max().filter(|last| *last > 1)?;
-    let requests = operations.iter().filter_map(|o| wire::request(&o.op.value).ok().flatten());
-    let writes = requests.filter(|request| !only_reads(request, None)).count();
+    let may_write = |operation: &&Operation| {
+        let Ok(Some(request)) = wire::request(&operation.op.value) else { return false };
+        let response = operation.result.as_ref().and_then(|output| wire::response(&request, output).ok());
+        !only_reads(&request, response.as_ref()) && !matches!(request, Request::LeaseGrant(_) | Request::Compact(_))
+    };
+    let writes = operations.iter().filter(may_write).count();
     // A client takes a new id after each error.
     let is_one_client =
         operations.windows(2).all(|two| two[0].process == two[1].process || two[0].outcome != Outcome::Ok);
@@ -84,7 +109,7 @@ impl Object for Etcd {
     }
 
     fn initial(&self) -> Store {
-        Store::new(true)
+        Store::new(true, None)
     }
 
     fn calls(
@@ -106,9 +131,20 @@ impl Object for Etcd {
         Ok(())
     }
 
-    fn search(&self, entries: &Entries<Store>, deadline: Deadline, memory_bytes: usize, certify: bool) -> wgl::Outcome {
+    fn monitor(&self, entries: &Entries<Store>) -> Option<Found> {
+        Revisions::of(entries).contradiction(entries)
+    }
+
+    fn looks_ahead(&self) -> bool {
+        true
+    }
+
+    fn search(&self, entries: &Entries<Store>, deadline: Deadline, memory_bytes: usize, _: bool) -> wgl::Outcome {
         let reads_past = entries.iter().any(|entry| matches!(*entry.op, Request::Range(_, 1..)));
-        forward::either(Store::new(reads_past), entries, deadline, memory_bytes, certify)
+        let known = Revisions::of(entries);
+        // The search counts a state as a few hundred bytes. A store adds about 100 for each key.
+        let memory_bytes = memory_bytes / (known.largest_range.clamp(16, 1024) as usize / 4);
+        wgl::search_until(Store::new(reads_past, Some(Arc::new(known))), entries, deadline, memory_bytes)
     }
 }
 

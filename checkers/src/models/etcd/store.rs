@@ -7,6 +7,8 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 use stateright::semantics::SequentialSpec;
 
+use super::revisions::Revisions;
+
 /// A value as reports record it: its text if it is short, else its hash.
 pub(crate) type Content = (SmolStr, i64);
 
@@ -22,6 +24,17 @@ pub(crate) enum Request {
     LeaseGrant(i64),
     LeaseRevoke(i64),
     Compact(i64),
+}
+
+impl Request {
+    /// The steps that a transaction runs, given whether its conditions failed.
+    pub(super) fn steps(&self, failed: bool) -> &[Step] {
+        match self {
+            Request::Txn { failure, .. } if failed => failure,
+            Request::Txn { success, .. } => success,
+            _ => &[],
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -49,6 +62,15 @@ pub(crate) enum Step {
     Delete(SmolStr),
 }
 
+impl Step {
+    pub(super) fn changed_key(&self) -> Option<&SmolStr> {
+        match self {
+            Step::Put(key, ..) | Step::Delete(key) => Some(key),
+            Step::Range(_) => None,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Response {
     /// The revision after the request, whether its conditions failed, and the result of each step.
@@ -61,6 +83,8 @@ pub(crate) enum Response {
     Compacted,
     FutureRevision,
     LeaseNotFound,
+    /// Other responses show that the request did not create the next revision. Matches no recorded response.
+    RuledOut,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -122,6 +146,8 @@ pub(crate) struct Store {
     past: Option<Arc<Past>>,
     /// A hash of `past`, which stands for it in comparisons. `None` if the past is not kept.
     digest: Option<u64>,
+    /// Prunes a search. Without it, the store is the plain specification.
+    known: Option<Arc<Revisions>>,
 }
 
 impl PartialEq for Store {
@@ -140,9 +166,9 @@ impl Hash for Store {
 
 impl Store {
     /// An empty store. Reads at earlier revisions need `keeps_past`, which makes more states distinct.
-    pub(super) fn new(keeps_past: bool) -> Store {
+    pub(super) fn new(keeps_past: bool, known: Option<Arc<Revisions>>) -> Store {
         let digest = keeps_past.then_some(0);
-        Store { revision: 1, compacted: -1, keys: Arc::default(), leases: BTreeSet::new(), past: None, digest }
+        Store { revision: 1, compacted: -1, keys: Arc::default(), leases: BTreeSet::new(), past: None, digest, known }
     }
 
     fn identity(&self) -> (i64, i64, Option<u64>, &BTreeSet<i64>, &Keys) {
@@ -184,6 +210,17 @@ impl Store {
             Condition::ModRevision(key, wanted) => self.keys.get(key).map_or(0, |key| key.mod_revision) == *wanted,
             Condition::Version(key, wanted) => self.keys.get(key).map_or(0, |key| key.version) == *wanted,
         }
+    }
+
+    fn is_ruled_out(&self, request: &Arc<Request>, steps: &[Step]) -> bool {
+        let Some(known) = &self.known else { return false };
+        let changes = |step: &Step| match step {
+            Step::Put(..) => true,
+            Step::Delete(key) => self.keys.contains_key(key),
+            Step::Range(_) => false,
+        };
+        let current = |key: &SmolStr| self.keys.get(key).map(|stored| stored.mod_revision);
+        steps.iter().any(changes) && !known.allow(self.revision + 1, request, steps, &current)
     }
 
     /// Runs the steps of a transaction. All its changes share one revision.
@@ -239,9 +276,10 @@ impl SequentialSpec for Store {
     fn invoke(&mut self, request: &Arc<Request>) -> Arc<Response> {
         Arc::new(match &**request {
             Request::Range(range, revision) => self.read_at(range, *revision),
-            Request::Txn { conditions, success, failure } => {
+            Request::Txn { conditions, .. } => {
                 let failed = !conditions.iter().all(|condition| self.holds(condition));
-                self.run(if failed { failure } else { success }, failed)
+                let steps = request.steps(failed);
+                if self.is_ruled_out(request, steps) { Response::RuledOut } else { self.run(steps, failed) }
             }
             Request::LeaseGrant(lease) => {
                 self.leases.insert(*lease);
