@@ -378,10 +378,10 @@ fn what_a_format_cannot_say_is_counted() {
     assert!(porcupine.iter().any(|(what, count, grave)| what.contains("get, put and append") && *count == 1 && *grave));
     let log = import("valid/etcd.log");
     let json = counted(&log, Format::Json);
-    assert_eq!(json.iter().filter(|(.., grave)| *grave).count(), 2, "{json:?}");
+    assert_eq!(json.iter().filter(|(.., grave)| *grave).count(), 1, "{json:?}");
     // EDN says in a comment what its reads of nil and its failures mean.
     let edn = counted(&log, Format::Edn);
-    assert!(edn.len() == json.len() && edn.iter().all(|(.., grave)| !grave), "{edn:?}");
+    assert!(edn.len() == 2 && edn.iter().all(|(.., grave)| !grave), "{edn:?}");
     let mut text = Vec::new();
     write(&log, Format::Edn, &mut text).unwrap();
     assert_eq!(read(&text, &Options::default()).unwrap().conventions, log.conventions);
@@ -509,7 +509,8 @@ fn survives(bytes: &[u8]) {
                 Err(error) => {
                     // Compressed text has other lines; a frame that is to be skipped begins otherwise.
                     let skipped = bytes.get(1..4) == Some(&[0x2a, 0x4d, 0x18]);
-                    let compressed = skipped || bytes.starts_with(&[0x1f, 0x8b]) || bytes.starts_with(&[0x28, 0xb5]);
+                    let compressed =
+                        skipped || [[0x1f, 0x8b], [0x28, 0xb5], [0xfd, b'7']].iter().any(|m| bytes.starts_with(m));
                     if compressed || error.line == 0 {
                         continue;
                     }

@@ -32,6 +32,9 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
         if let Some(comment) = line.trim_start().strip_prefix('#') {
             if let Some(named) = comment.trim().strip_prefix("@object") {
                 object = named.trim().to_string();
+                if let Some(model) = model_of(&object) {
+                    pairing.name_model(model, source.place(start));
+                }
             }
             continue;
         }
@@ -39,6 +42,7 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
             continue;
         }
         let indent = line.len() - line.trim_start().len();
+        let is_cut = is_incomplete(line.trim_start());
         let entry = match parts(line.trim_start()) {
             Some((_, rest, at)) if rest.contains("] call ") || rest.contains("] return") => {
                 Err(Fault::new(start + indent + at, "another call or return follows; each needs a line of its own"))
@@ -51,10 +55,25 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
                 let place = source.place(start);
                 pairing.push(entry, place)?;
             }
+            Err(_) if is_cut && source.is_unterminated(start) && pairing.cut_line(source.place(start)) => break,
             Err(fault) => return Err(source.locate(fault)),
         }
     }
     Ok(())
+}
+
+/// The model for the object that Violat, LiMo or PolyLin name in a heading.
+pub(super) fn model_of(object: &str) -> Option<&'static str> {
+    ["queue", "stack"].into_iter().find(|model| object.strip_prefix("atomic-").unwrap_or(object) == *model)
+}
+
+/// Whether a line is the start of a call or return, and can't be a whole one.
+fn is_incomplete(line: &str) -> bool {
+    match parts(line) {
+        Some((_, rest, _)) if rest.starts_with("call ") => rest.contains('(') && !rest.contains(')'),
+        Some((_, rest, _)) => "call".starts_with(rest) || "retur".starts_with(rest),
+        None => line.starts_with('[') && !line.contains(']'),
+    }
 }
 
 fn entry(

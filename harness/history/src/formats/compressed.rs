@@ -58,7 +58,11 @@ pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn R
     let text = if magic.starts_with(b"JEPS") {
         store::text(bytes, limit)?
     } else if let Some(order) = utf16::recognize(magic) {
-        return Ok(Box::new(utf16::Decoder::new(bytes, order)));
+        let (head, text) = peek(Box::new(utf16::Decoder::new(bytes, order)), dbcop::HEAD);
+        if !dbcop::is_json(&head) {
+            return Ok(text);
+        }
+        dbcop::text(text, limit)?
     } else if let Some(binary) = binary::recognize(magic) {
         binary::text(bytes, binary, limit)?
     } else if dbcop::is_json(&head) {

@@ -24,11 +24,12 @@ impl Imported {
         if self.format == Format::JsonLines {
             return Converted { events: self.events.clone(), weakened: 0, unconstrained: 0 };
         }
+        let history = super::write::with_ends(self, &mut super::write::Losses::default());
         let mut weakened = 0;
         let mut unconstrained = 0;
         // (position in the text, time, what)
         let mut entries: Vec<(u64, Option<i64>, EventKind)> = Vec::with_capacity(self.operations.len() * 2);
-        for operation in &self.operations {
+        for operation in &history.operations {
             let known = operation.known(self.conventions);
             if known == Known::Nothing && operation.outcome == Outcome::Ok {
                 unconstrained += 1;

@@ -62,6 +62,7 @@ fn by_first_line(text: &[u8]) -> Option<Format> {
         _ if calls::is_call(line) => Some(Format::Calls),
         _ if line.starts_with(['{', '[', '(']) => json_vector(line),
         _ if sessions::format_of(line).is_some() => sessions::format_of(line),
+        _ if line.starts_with("w(") || line.starts_with("r(") => Some(Format::Plume),
         _ if table::heading(line).is_some() || table::declared_separator(line).is_some() => Some(Format::Csv),
         _ if table::is_interval(line) && !log::is_marked(text) => Some(Format::Intervals),
         _ => None,

@@ -53,6 +53,7 @@ mod source;
 mod stamp;
 mod store;
 mod table;
+mod unused;
 mod utf16;
 mod who;
 mod write;

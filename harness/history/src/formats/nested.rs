@@ -26,8 +26,11 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
         return Ok(());
     }
     let (mut operation, mut key, mut value, mut expected) = (Value::Nil, None, Value::Nil, None);
+    let mut second = None;
     for (name, inner) in entries(input) {
         match (Field::named(&name), name.to_lowercase().as_str()) {
+            (_, "arg1") => value = inner,
+            (_, "arg2") => second = Some(inner),
             (Some(Field::Function | Field::Type), _) | (_, "kind") => operation = inner,
             (Some(Field::Key), _) => key = Some(inner),
             (Some(Field::Value), _) | (_, "new" | "to") => value = inner,
@@ -35,10 +38,21 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
             _ => unused.push((name.into(), inner, spot)),
         }
     }
-    let function = function(&operation, key.is_some()).ok_or_else(|| {
+    let unnamed = || {
         Fault::new(spot, format!("the input's operation is {operation}; write its name, such as \"get\" or \"put\""))
-    })?;
+    };
+    let is_cas_register = second.is_some();
+    let function = function(&operation, key.is_some(), is_cas_register).ok_or_else(unnamed)?;
     let gives = only_gives(&function);
+    // A read with an argument shows that the numbering is not Porcupine's.
+    if gives && operation.as_text().is_none() && !is_zero(&value) {
+        return Err(unnamed());
+    }
+    match second {
+        Some(to) if function == Function::Cas => expected = Some(std::mem::replace(&mut value, to)),
+        Some(other) if !is_zero(&other) => unused.push(("Arg2".into(), other, spot)),
+        _ => {}
+    }
     let (mut result, mut is_missing) = (Value::Nil, false);
     if !matches!(output, Value::Map(_)) {
         result = output.clone();
@@ -51,11 +65,11 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<(
             (_, "unknown" | "timeout" | "timedout") => fields.push((Field::Error, name.as_str().into(), output_spot)),
             // Go writes `"Ok": false` for every operation that does not set it.
             (Some(Field::Type), _) if inner == Value::Bool(false) && function == Function::Cas => result = inner,
-            (Some(Field::Type), _) if inner == Value::Bool(false) => {
+            (Some(Field::Type), _) if inner == Value::Bool(false) && !is_cas_register => {
                 let message = format!("{name} is false, which may mean failed, unknown or not set; write a Status");
                 return Err(Fault::new(output_spot, message));
             }
-            (Some(Field::Type), _) if inner == Value::Bool(true) => {}
+            (Some(Field::Type), _) if matches!(inner, Value::Bool(_)) => {}
             (Some(field @ (Field::Error | Field::Type)), _) => fields.push((field, inner, output_spot)),
             _ => unused.push((name.into(), inner, output_spot)),
         }
@@ -82,13 +96,21 @@ fn entries(object: Value) -> Vec<(String, Value)> {
     entries.into_iter().map(|(name, value)| (name.to_string().trim_matches([':', '"']).into(), value)).collect()
 }
 
-/// A function by its name, or by its number in Porcupine's key-value model.
-fn function(operation: &Value, has_key: bool) -> Option<Function> {
+/// Whether a value is one of Go's zero values.
+fn is_zero(value: &Value) -> bool {
+    is_no_error(value) || *value == Value::Int(0)
+}
+
+/// A function by its name, or by its code in the models that come with Porcupine: the register of its README, the
+/// register with `Arg1` and `Arg2`, and the key-value store.
+fn function(operation: &Value, has_key: bool, is_cas_register: bool) -> Option<Function> {
+    let code = |functions: [Function; 3]| functions.into_iter().nth(usize::try_from(operation.as_int()?).ok()?);
     match operation {
         Value::Text(name) => Some(Function::named(name)),
-        Value::Int(0) if has_key => Some(Function::Get),
-        Value::Int(1) if has_key => Some(Function::Put),
-        Value::Int(2) if has_key => Some(Function::Append),
+        Value::Bool(true) => Some(Function::Read),
+        Value::Bool(false) => Some(Function::Write),
+        _ if is_cas_register => code([Function::Read, Function::Write, Function::Cas]),
+        _ if has_key => code([Function::Get, Function::Put, Function::Append]),
         _ => None,
     }
 }

@@ -85,7 +85,7 @@ pub(super) fn read<R: Read>(
         source.take(stopped);
         match step {
             Step::Entry(entry, unused) => {
-                pairing.unused(&unused, place);
+                pairing.unused(&unused, &entry, place);
                 pairing.push(entry, place)?;
             }
             Step::Record(record) => pairing.record(record, place)?,

@@ -6,12 +6,13 @@ use smol_str::SmolStr;
 
 use super::answers::{self, Settled};
 use super::parser::quote;
-use super::record::Record;
+use super::record::{Record, only_gives};
 use super::stamp::{Fineness, Stamp};
+use super::unused::UnusedColumns;
 use super::who::{Parties, Who};
 use super::{
     Account, Conventions, Format, Function, Imported, Moment, NemesisEntry, Operation, Options, Order, Place,
-    ReadError, Value, conventions, keys, names, order,
+    ReadError, Value, keys, names, order,
 };
 use crate::{Client, Event, Host, Op, Outcome, Process};
 
@@ -101,12 +102,8 @@ pub(super) struct Pairing {
     /// Transactions that completed before any invocation, and the error that they are if an invocation follows.
     uninvoked: Vec<Operation>,
     uninvoked_error: Option<ReadError>,
-    /// Names of fields without a meaning; at most [`MAX_UNUSED`].
-    unused: Vec<SmolStr>,
+    unused: UnusedColumns,
 }
-
-/// How many unused fields are named.
-const MAX_UNUSED: usize = 16;
 
 /// Which operation each process has in progress.
 #[derive(Default)]
@@ -177,19 +174,26 @@ impl Pairing {
     /// the line is an error.
     pub(super) fn cut_line(&mut self, at: Place) -> bool {
         self.account.remark("incomplete last line, left out", at.line);
-        self.entries > 0 || !self.records.is_empty()
+        self.entries > self.nemesis.len() as u64 || !self.records.is_empty()
     }
 
-    /// Notes fields that have a value and no meaning.
-    pub(super) fn unused(&mut self, names: &[SmolStr], at: Place) {
+    /// Records the model that a file's heading names, in the entry that `duress generate` uses for the same purpose.
+    pub(super) fn name_model(&mut self, model: &'static str, at: Place) {
+        self.nemesis.push(NemesisEntry {
+            process: Value::keyword("nemesis"),
+            function: "duress-model".into(),
+            value: Value::keyword(model),
+            at: Moment { index: self.entries, time_ns: None, line: at.line },
+        });
+        self.entries += 1;
+    }
+
+    /// Notes the fields of an entry that have a value and no meaning.
+    pub(super) fn unused(&mut self, names: &[SmolStr], entry: &Entry, at: Place) {
         for name in names {
-            if !self.unused.contains(name) && self.unused.len() < MAX_UNUSED {
-                self.unused.push(name.clone());
-            }
-            match self.unused.contains(name) {
-                true => self.remark(&format!("values of the unused column \"{}\", left out", quote(name)), at.line),
-                false => self.remark("values of further unused columns, left out", at.line),
-            }
+            let is_nil_read =
+                entry.kind == Kind::Complete(Outcome::Ok) && only_gives(&entry.function) && entry.value.is_nil();
+            self.account.remark(&self.unused.add(name, None, is_nil_read), at.line);
         }
     }
 
@@ -384,7 +388,10 @@ impl Pairing {
 
     /// Takes one whole operation. Those come in any order; their times tell it.
     pub(super) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
-        self.unused(&record.unused, at);
+        let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
+        for (name, value, _) in record.unused {
+            self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
+        }
         let process = match Who::of(record.process) {
             Who::Number(number) => Some(number),
             Who::Named(name) => {
@@ -617,13 +624,11 @@ impl Pairing {
                 }
             }
         }
-        if (is_records || !self.unused.is_empty()) && conventions::lacks_values(&self.operations) {
-            let names: Vec<String> = self.unused.iter().map(|name| quote(name)).collect();
-            let unused = if names.is_empty() { String::new() } else { format!(" (unused: {})", names.join(", ")) };
-            let remedy =
-                if is_records { "name their column with --map value=COLUMN" } else { "call their field value" };
-            let first = Place { line: self.operations.first().map_or(1, |first| first.invoked.line), column: 1 };
-            return Err(first.error(format!("no operation has a value{unused}; {remedy}")));
+        let missing_results =
+            || self.unused.missing_results(&self.operations, is_records).filter(|_| options.nil_read.is_none());
+        if let Some(message) = self.unused.missing_values(&self.operations, is_records).or_else(missing_results) {
+            let line = self.operations.first().map_or(1, |first| first.invoked.line);
+            return Err(Place { line, column: 1 }.error(message));
         }
         let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
         if names && matches!(format, Format::Json | Format::Records) {

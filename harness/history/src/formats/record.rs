@@ -174,8 +174,8 @@ pub(super) struct Record {
     pub(super) error: Option<Value>,
     pub(super) call: Stamp,
     pub(super) returned: Option<Stamp>,
-    /// The names of fields that have a value and no meaning.
-    pub(super) unused: Vec<SmolStr>,
+    /// The fields that have a value and no meaning.
+    pub(super) unused: Vec<Unused>,
 }
 
 /// A field without a meaning: its name, its value and its byte offset.
@@ -205,7 +205,7 @@ impl Record {
                 return Err(Fault::new(*spot, message));
             }
         }
-        Ok(Record { unused: unused.into_iter().map(|(name, ..)| name).collect(), ..Record::of(fields, at)? })
+        Ok(Record { unused, ..Record::of(fields, at)? })
     }
 
     /// The operation that fields say, each with its place in the text; the record begins at `at`.

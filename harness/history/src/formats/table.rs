@@ -8,7 +8,7 @@ use smol_str::{SmolStr, format_smolstr};
 use super::pairing::Pairing;
 use super::record::{self, Columns, Field, Record};
 use super::stamp::Stamp;
-use super::{Fault, ReadError, Source, Value};
+use super::{Fault, ReadError, Source, Value, calls};
 
 /// What may stand between columns.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
@@ -97,12 +97,24 @@ pub(super) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         }
         let record = row(line, start, layout, columns);
         let is_short = || open || line.matches(layout.separator).count() + 1 < layout.columns.len();
-        if record.is_err() && is_short() && source.is_unterminated(start) && pairing.cut_line(source.place(start)) {
+        if record.is_err()
+            && (is_short() || ends_within_time(line, layout))
+            && source.is_unterminated(start)
+            && pairing.cut_line(source.place(start))
+        {
             break;
         }
         push(source, record, start, pairing)?;
     }
     Ok(())
+}
+
+/// Whether a row's last cell is its return time, and shorter than its call time.
+fn ends_within_time(line: &str, layout: &Layout) -> bool {
+    let cells = cells_of(line, layout.separator);
+    let cell = |field| cells.get(layout.columns.iter().position(|(_, of)| *of == Some(field))?);
+    layout.columns.last().is_some_and(|(_, field)| *field == Some(Field::Return))
+        && cell(Field::Return).zip(cell(Field::Call)).is_some_and(|(end, call)| end.len() < call.len())
 }
 
 /// Spreadsheets save an empty row as its separators.
@@ -259,7 +271,13 @@ pub(super) fn is_interval(line: &str) -> bool {
 pub(super) fn intervals<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
     while let Some((start, end)) = source.line()? {
         let line = &source.window()[start..end];
-        if line.trim().is_empty() || line.starts_with('#') {
+        if let Some(comment) = line.strip_prefix('#') {
+            if let Some(model) = calls::model_of(comment.trim()) {
+                pairing.name_model(model, source.place(start));
+            }
+            continue;
+        }
+        if line.trim().is_empty() {
             continue;
         }
         let words: Vec<Value> = line.split_whitespace().map(record::plain).collect();

@@ -1,6 +1,7 @@
 //! Histories written in any format, and what each can't say.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use super::conventions::Stated;
@@ -105,18 +106,24 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
     }
 }
 
-/// The history with an end for whatever happened and has none, as in histories that tell only sessions: each
-/// right behind its beginning.
-fn with_ends<'h>(history: &'h Imported, losses: &mut Losses) -> Cow<'h, Imported> {
-    let endless = |operation: &Operation| operation.completed.is_none() && operation.outcome != Outcome::Info;
+/// Adds the completions that histories of sessions lack, each right after its invocation. Only an indeterminate
+/// operation that is the last of its process stays open.
+pub(super) fn with_ends<'h>(history: &'h Imported, losses: &mut Losses) -> Cow<'h, Imported> {
+    let mut last = BTreeMap::new();
+    for operation in &history.operations {
+        last.insert(operation.process, operation.invoked.index);
+    }
+    let endless =
+        |o: &Operation| o.completed.is_none() && (o.outcome != Outcome::Info || last[&o.process] != o.invoked.index);
     if !history.operations.iter().any(endless) {
         return Cow::Borrowed(history);
     }
     let mut history = history.clone();
     for operation in &mut history.operations {
+        let needs_end = endless(operation);
         operation.invoked.index *= 2;
         operation.completed.iter_mut().for_each(|end| end.index *= 2);
-        if endless(operation) {
+        if needs_end {
             operation.completed = Some(Moment { index: operation.invoked.index + 1, ..operation.invoked });
             let what = "operations that nothing orders but sessions, written one after the other";
             losses.add(what, operation.invoked.line, true);

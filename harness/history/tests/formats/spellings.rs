@@ -42,6 +42,19 @@ fn unused_columns_are_named_or_refused() {
 }
 
 #[test]
+fn values_in_an_unused_column_are_not_taken_for_nil() {
+    let records = "f,value,seen,call,return\nwrite,7,ok,1,2\nread,,7,3,4\n";
+    assert!(refusal(records).contains("--map result=seen"));
+    let unset = Options { nil_read: Some(NilRead::Unset), ..Options::default() };
+    assert_eq!(summary(&read(records.as_bytes(), &unset).unwrap())[1], "read nil -> nil");
+    // A column that holds no written value does not hide a total loss.
+    assert_eq!(summary(&parse(records.replace(",7,3", ",n1,3")))[1], "read nil -> nil");
+    assert!(refusal("f,blob,result,call,return\nwrite,7,,1,2\nread,,7,3,4\n").contains("no write has a value"));
+    let maps = r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","seen":7}"#;
+    assert!(refusal(maps).contains("seen may hold the results"));
+}
+
+#[test]
 fn nil_tells_nothing_only_in_knossos_register_histories() {
     let nil_read = |text: &str| parse(text).conventions.nil_read;
     let empty_read = edn_pair("read", "nil", "nil");
@@ -60,6 +73,14 @@ fn nil_tells_nothing_only_in_knossos_register_histories() {
 fn an_empty_container_returns_nil() {
     let history = parse("# @object atomic-stack\n[1] call pop\n[1] return empty\n[2] call push(7)\n[2] return\n");
     assert_eq!(summary(&history)[0], "pop nil -> nil");
+}
+
+#[test]
+fn a_heading_names_the_model() {
+    for (text, model) in [("# @object atomic-stack\n[1] call add(1)\n", "stack"), ("# queue\nenq 1 2 3\n", "queue")] {
+        let entry = &parse(text).nemesis[0];
+        assert_eq!((entry.function.as_str(), &entry.value), ("duress-model", &Value::keyword(model)));
+    }
 }
 
 #[test]
@@ -116,6 +137,34 @@ fn a_cut_last_line_is_left_out() {
 }
 
 #[test]
+fn a_cut_time_or_call_is_left_out() {
+    for text in [
+        "f,value,call,return\nwrite,1,100,200\nwrite,2,300,40",
+        "f,value,call,return\nwrite,1,2024-05-01T10:00:00Z,\nwrite,2,2024-05-01T10:00:01Z,2024-05",
+        "[1] call push(1)\n[2",
+        "[1] call push(1)\n[1] ret",
+        "[1] call push(1)\n[2] call push(2",
+    ] {
+        assert_eq!(remarks(&parse(text)), "1 incomplete last line, left out\n", "{text}");
+        refusal(&format!("{text}\n"));
+    }
+    assert!(refusal("f,value,call,return\nwrite,1,1,2\nwrite,2,4,3").contains("before it was called"));
+}
+
+#[test]
+fn xz_is_verified_and_its_dictionary_is_bounded() {
+    let xz = corpus("valid/plain.edn.xz");
+    let error = |bytes: &[u8]| read(bytes, &Options::default()).unwrap_err().message;
+    assert!(error(&xz[..xz.len() - 5]).contains("truncated"));
+    let mut flipped = xz.clone();
+    flipped[xz.windows(7).position(|bytes| bytes == b"process").unwrap()] = b'q';
+    assert!(error(&flipped).contains("wrong checksum"));
+    // The header of a block with a dictionary of 1 GiB, and its CRC32.
+    let greedy = [&xz[..12], &[2, 0, 0x21, 1, 36, 0, 0, 0], &[94, 31, 199, 249]].concat();
+    assert!(error(&greedy).contains("dictionary of 1024 MiB"));
+}
+
+#[test]
 fn spreadsheet_exports_are_read() {
     let plain = "process,f,value,call,return\n0,write,1.5,1.25,2\n1,read,1.5,3,4\n";
     let utf16 = |bytes: fn(u16) -> [u8; 2], mark: &str| -> Vec<u8> {
@@ -153,6 +202,7 @@ fn dbcop_histories_are_read() {
     );
     let old = r#"[[{"events":[{"write":true,"variable":3,"value":4,"success":true}],"success":true}]]"#;
     assert_eq!(transactions(&parse(old)), ["0 Ok [[:w 3 4]]"]);
+    assert_eq!(transactions(&parse(old.replacen('[', "\u{feff}[[], ", 1))), ["1 Ok [[:w 3 4]]"]);
 }
 
 #[test]
@@ -161,6 +211,20 @@ fn porcupine_operations_are_read() {
     assert_eq!(summary(&history), [r#"put "a" -> "a""#, r#"get nil -> "a""#, r#"append "b" -> Info"#]);
     assert_eq!(history.operations[1].op.key, Some("x".into()));
     assert!(refusal(r#"{"Input":{"Op":1,"Value":1},"Call":1,"Output":0,"Return":2}"#).contains("write its name"));
+    let record =
+        |input: &str, output: &str| format!(r#"{{"Input":{{{input}}},"Call":1,"Output":{output},"Return":2}}"#);
+    let found = r#"{"Ok":false,"Exists":true,"Value":3,"Unknown":false}"#;
+    for (input, output, expected) in [
+        (r#""Op":false,"Value":100"#, "0", "write 100 -> 100"),
+        (r#""Op":true,"Value":0"#, "100", "read nil -> 100"),
+        (r#""Op":0,"Arg1":0,"Arg2":0"#, found, "read nil -> 3"),
+        (r#""Op":1,"Arg1":4,"Arg2":0"#, r#"{"Ok":false,"Unknown":true}"#, "write 4 -> Info"),
+        (r#""Op":2,"Arg1":4,"Arg2":5"#, r#"{"Ok":true,"Unknown":false}"#, "cas [4 5] -> [4 5]"),
+        (r#""Op":2,"Arg1":4,"Arg2":5"#, r#"{"Ok":false,"Unknown":false}"#, "cas [4 5] -> Fail"),
+    ] {
+        assert_eq!(summary(&parse(record(input, output))), [expected]);
+    }
+    assert!(refusal(&record(r#""Op":0,"Key":"x","Value":"a""#, "null")).contains("write its name"));
 }
 
 #[test]
@@ -189,4 +253,19 @@ fn a_converted_run_remembers_that_it_was_cut_short() {
         assert!(!matches!(again.events().events.last().unwrap().kind, EventKind::Phase { .. }));
     }
     assert!(losses(&killed, Format::HistoryText).iter().any(|loss| loss.grave && loss.what.contains("cut short")));
+}
+
+#[test]
+fn sessions_convert_to_well_formed_events() {
+    let history = parse("w(1,5,0,0)\nw(1,6,0,?)\nr(1,5,0,1)\n");
+    let outcomes: Vec<Outcome> = operations(&history.events().events).unwrap().iter().map(|o| o.outcome).collect();
+    assert_eq!(outcomes, [Outcome::Ok, Outcome::Info, Outcome::Ok]);
+}
+
+#[test]
+fn an_aborted_kafka_transaction_keeps_its_offsets() {
+    let text = edn_pair("txn", "[[:send 1 7]]", "[[:send 1 [0 7]]]").replace(":ok", ":info");
+    let mut again = Vec::new();
+    write(&parse(text), Format::Edn, &mut again).unwrap();
+    assert_eq!(summary(&parse(again)), ["txn [[:send 1 7]] -> [[:send 1 [0 7]]]"]);
 }
