@@ -24,6 +24,7 @@ fn every_reader_survives_its_corpus() {
     assert!(play("json", entries::json) >= 8);
     assert!(play("columns", entries::columns) >= 5);
     assert!(play("records", entries::records) >= 6);
+    assert!(play("binary", entries::binary) >= 5);
     assert!(play("own", entries::own) >= 4);
 }
 

@@ -38,6 +38,27 @@ pub fn records(bytes: &[u8]) {
     }
 }
 
+/// The formats that are recognized by their first bytes. Mutations rarely keep those, so each is put in front.
+pub fn binary(bytes: &[u8]) {
+    const PREFIXES: [&[u8]; 6] = [
+        // xz: a stream header without checks, and a block header.
+        b"\xfd7zXZ\0\0\0\xff\x12\xd9\x41\x02\0\x21\x01\x0c\0\0\0\x8f\x98\x41\x9c",
+        // UTF-16 in both byte orders.
+        b"\xff\xfe",
+        b"\xfe\xff",
+        // Cobra's log, dbcop's bincode and dbcop's JSON.
+        b"S\0\0\0\0\0\0\0\x01",
+        b"S\0\0\0\0\0\0\0\x02\0",
+        b"[[{\"events\":",
+    ];
+    for prefix in PREFIXES {
+        match read(&[prefix, bytes].concat(), &Options { max_bytes: 1 << 20, ..Options::default() }) {
+            Ok(history) => holds_together(&history),
+            Err(error) => assert!(!error.message.is_empty()),
+        }
+    }
+}
+
 /// Our own events.
 pub fn own(bytes: &[u8]) {
     read_as(Some(Format::JsonLines), bytes);
