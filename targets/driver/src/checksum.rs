@@ -1,7 +1,7 @@
 //! The checksum of what programs and nodes say to each other over HTTP.
 //!
-//! TCP's own can be fooled, by a faulty router as by our fabric. `POST /rpc` and its answers carry a
-//! CRC-32 of their body in a header, and what lacks it or doesn't match is not believed.
+//! TCP's own can be fooled, by a faulty router as by our fabric. `POST /ask`, `POST /rpc` and their answers
+//! carry a CRC-32 of their body in a header, and what lacks it or doesn't match is not believed.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 

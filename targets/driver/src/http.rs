@@ -11,6 +11,10 @@
 //! `definite: false` means that nobody knows whether the operation took effect. A node that knows
 //! better whom to ask redirects there (307). The headers `duress-client` and `duress-sequence` give a
 //! request its identity, so that it can be repeated safely; without them the node makes one up.
+//!
+//! [`kv`] adds routes for keys and locks.
+
+mod kv;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,7 +33,7 @@ use duress_seed::Seed;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nix::sys::socket::{setsockopt, sockopt};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -150,9 +154,7 @@ impl Api {
             Disposition::Retry => StatusCode::SERVICE_UNAVAILABLE,
             Disposition::Redirect(leader) => {
                 body.insert("leader".into(), json!(leader.to_string()));
-                if let Some(address) = self.peers.of(leader) {
-                    let rest = uri.path_and_query().map_or("/", |rest| rest.as_str());
-                    let location = format!("http://{address}{rest}");
+                if let Some(location) = self.location(leader, uri) {
                     return (StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, location)], Json(body))
                         .into_response();
                 }
@@ -160,6 +162,12 @@ impl Api {
             }
         };
         (code, Json(body)).into_response()
+    }
+
+    /// The URL of the same request at another node.
+    fn location(&self, node: NodeId, uri: &Uri) -> Option<String> {
+        let rest = uri.path_and_query().map_or("/", |rest| rest.as_str());
+        Some(format!("http://{}{rest}", self.peers.of(node)?))
     }
 
     fn bad(&self, bad: &Bad) -> HttpResponse {
@@ -213,6 +221,20 @@ fn parse<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, Bad> {
     serde_json::from_slice(bytes).map_err(|error| Bad(format!("the body is not what is expected here: {error}")))
 }
 
+/// Like [`parse`], for a body that must match its checksum.
+fn parse_checked<T: for<'de> Deserialize<'de>>(headers: &HeaderMap, body: &[u8]) -> Result<T, Bad> {
+    if !checksum::matches(headers, body) {
+        return Err(Bad("the header `duress-checksum` must be the CRC-32 of the body".into()));
+    }
+    parse(body)
+}
+
+/// A JSON response with its checksum.
+fn with_checksum(answer: &impl Serialize) -> HttpResponse {
+    let answer = serde_json::to_vec(answer).unwrap_or_default();
+    ([(checksum::CHECKSUM, checksum::of(&answer)), (header::CONTENT_TYPE, JSON)], answer).into_response()
+}
+
 /// What a program asks.
 #[derive(Deserialize)]
 struct Question {
@@ -229,15 +251,10 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         api.operation(&headers, &uri, &body).await
     }
     async fn ask(State(api): S, headers: HeaderMap, body: Bytes) -> HttpResponse {
-        if !checksum::matches(&headers, &body) {
-            return api.bad(&Bad("the header `duress-checksum` must be the CRC-32 of the body".into()));
+        match parse_checked(&headers, &body) {
+            Ok(Question { who, op }) => with_checksum(&api.ask(who, op).await),
+            Err(bad) => api.bad(&bad),
         }
-        let Question { who, op } = match parse(&body) {
-            Ok(question) => question,
-            Err(bad) => return api.bad(&bad),
-        };
-        let answer = serde_json::to_vec(&api.ask(who, op).await).unwrap_or_default();
-        ([(checksum::CHECKSUM, checksum::of(&answer)), (header::CONTENT_TYPE, JSON)], answer).into_response()
     }
     async fn status(State(api): S) -> HttpResponse {
         api.status().await
@@ -247,6 +264,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         .route("/ask", post(ask))
         .route("/op", post(operation))
         .route("/status", get(status))
+        .merge(kv::routes())
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .with_state(api)
 }

@@ -1,6 +1,7 @@
 //! Nodes on the loopback: the HTTP API, the client, the control channel, and what signals and
 //! full disks do to them. With a toy machine; the bundled ones have their own tests.
 
+mod kv_routes;
 mod support;
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -39,6 +39,7 @@ fn asked(op: &Op) -> Option<api::Op> {
     let step = |key, step| Some(api::Op::Txn { steps: vec![(key, step)] });
     Some(match (op.name(), op.value.as_sequence()) {
         ("read", _) => api::Op::Read { key },
+        ("scan", _) => api::Op::Scan { prefix: key },
         ("write", _) => api::Op::Write { key, value: text(&op.value)? },
         ("cas", Some([from, to])) => api::Op::Cas { key, from: text(from), to: text(to)? },
         ("acquire", _) => api::Op::Acquire { lock: key, lease: lease()? },
@@ -102,6 +103,10 @@ fn result(reply: &api::Reply, op: &Op) -> Option<Value> {
                 Some(Value::Int(key.strip_prefix(SET)?.strip_prefix('/')?.parse().ok()?))
             };
             Value::Vector(there.map(element).collect::<Option<_>>()?)
+        }
+        (api::Reply::Entries(entries), Function::Other(_), Some(_)) => {
+            let entry = |(key, stored): &(SmolStr, SmolStr)| (Value::Text(key.clone()), value(Some(stored)));
+            Value::map(entries.iter().map(entry).collect()).ok()?
         }
         (api::Reply::Granted(token), Function::Acquire, _) => token.0.into(),
         (api::Reply::Held(told), ..) => told_by(told, op)?,
