@@ -31,7 +31,12 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
     let mut scenario = match &args.scenario {
         Some(file) => {
             let (bytes, name) = (read(file)?, file.display().to_string());
-            Scenario::parse_bytes(&bytes, &name, &overrides, &plugs::all()).map_err(|error| {
+            let parse = |bytes: &[u8]| Scenario::parse_bytes(bytes, &name, &overrides, &plugs::all());
+            let parsed = parse(&bytes).or_else(|error| {
+                let upgraded = if belongs_to_a_run(file) { upgraded(&bytes) } else { None };
+                upgraded.and_then(|text| parse(text.as_bytes()).ok()).ok_or(error)
+            });
+            parsed.map_err(|error| {
                 if Repro::parse(&bytes, &name, &plugs::all()).is_ok() {
                     return Failure::Usage(format!(
                         "{name} is a finding, not a scenario: repeat it with `{} replay {name}`",
@@ -52,10 +57,23 @@ pub(crate) fn duration(option: &str, text: &str) -> Result<Duration, Failure> {
     duress_plug::duration::read(text).map_err(|e| Failure::Usage(format!("{option} {text}: {e}")))
 }
 
-/// The scenario of a stored run, as it was run.
+/// Whether a scenario file was stored by a run or a hunt, and not written by a user.
+fn belongs_to_a_run(file: &Path) -> bool {
+    file.ends_with("scenario.yaml")
+        && ["history.jsonl", "hunt.json"].iter().any(|name| file.with_file_name(name).is_file())
+}
+
+/// A stored scenario in the spelling of this version, so that it can run again.
+pub(crate) fn upgraded(stored: &[u8]) -> Option<String> {
+    let scenario = Scenario::parse_stored(std::str::from_utf8(stored).ok()?, "scenario.yaml", &plugs::all());
+    scenario.ok().as_ref().map(Scenario::to_yaml)
+}
+
+/// The scenario of a stored run, as it was run. It is not validated again.
 pub(crate) fn stored(directory: &RunDir) -> Result<Scenario, Failure> {
     let file = directory.scenario();
-    Scenario::parse_bytes(&read(&file)?, &file.display().to_string(), &[], &plugs::all()).map_err(usage)
+    Scenario::parse_stored(&String::from_utf8_lossy(&read(&file)?), &file.display().to_string(), &plugs::all())
+        .map_err(usage)
 }
 
 fn usage(error: duress_scenario::Error) -> Failure {

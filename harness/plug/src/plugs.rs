@@ -35,6 +35,12 @@ pub trait Target: Sync {
     /// If they don't go together.
     fn facts(&self, options: &Opts) -> Result<Facts, Problem>;
 
+    /// The facts of a stored run whose options [`facts`](Target::facts) rejects: an earlier version accepted them, or
+    /// they name files on another machine. The result is used for checking and reporting, never for running.
+    fn stored_facts(&self, _options: &Opts) -> Option<Facts> {
+        None
+    }
+
     /// The bugs that can be planted in it, by an option of [`Kind::Bug`].
     fn bugs(&self) -> Vec<Bug> {
         Vec::new()

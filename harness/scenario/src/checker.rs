@@ -8,6 +8,7 @@ use crate::document::Value;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::plugs::{self, Reader};
+use crate::scenario::Origin;
 
 /// One judge that a scenario names, and what was chosen about it.
 #[derive(Clone)]
@@ -28,7 +29,7 @@ impl Checker {
     }
 
     /// Reads one, or a list of them.
-    pub(crate) fn read_all(field: &Field<'_>, plugs: &Plugs<'_>) -> Result<Vec<Checker>, Problem> {
+    pub(crate) fn read_all(field: &Field<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Vec<Checker>, Problem> {
         let items = match field.node.value {
             Value::List(_) => field.list("a list of checkers", MOST)?,
             _ => vec![field.clone()],
@@ -39,7 +40,7 @@ impl Checker {
         }
         let mut checkers: Vec<Checker> = Vec::new();
         for item in &items {
-            let checker = Checker::read(item, plugs)?;
+            let checker = Checker::read(item, plugs, origin)?;
             if checkers.iter().any(|other| other.name() == checker.name()) {
                 return Err(item.problem(format!("{}: {} is named twice", item.path, checker.name())));
             }
@@ -48,7 +49,7 @@ impl Checker {
         Ok(checkers)
     }
 
-    fn read(field: &Field<'_>, plugs: &Plugs<'_>) -> Result<Checker, Problem> {
+    fn read(field: &Field<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Checker, Problem> {
         let wanted = "the name of a checker or a map with its `kind`";
         if let Value::Map(entries) = &field.node.value
             && !entries.iter().any(|entry| entry.key == "kind")
@@ -58,11 +59,11 @@ impl Checker {
                 .suggest("write it like {kind: semaphore, permits: 3}; `duress check --list-models` names all"));
         }
         let known: Vec<(&str, Judge)> = plugs.judges.iter().map(|judge| (judge.name, *judge)).collect();
-        plugs::named(field, &known, wanted, |plug, fields| Checker::of(plug, fields, plugs))
+        plugs::named(field, &known, wanted, |plug, fields| Checker::of(plug, fields, plugs, origin))
     }
 
-    fn of(plug: Judge, mut fields: Fields<'_>, plugs: &Plugs<'_>) -> Result<Checker, Problem> {
-        let reader = Reader { plug: plug.name, options: plug.options, facts: None, bugs: Vec::new(), plugs };
+    fn of(plug: Judge, mut fields: Fields<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Checker, Problem> {
+        let reader = Reader { plug: plug.name, options: plug.options, facts: None, bugs: Vec::new(), plugs, origin };
         let options = reader.read(&mut fields)?;
         fields.finish(&format!("the checker {}", plug.name))?;
         Ok(Checker { plug, options })

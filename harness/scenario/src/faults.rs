@@ -10,6 +10,7 @@ use serde_yaml::Value;
 use crate::document;
 use crate::error::{Problem, did_you_mean, shown};
 use crate::fields::{Field, Fields};
+use crate::scenario::Origin;
 use crate::yaml::{list, map_of, time};
 use crate::{Target, Workload, harms, script};
 
@@ -43,6 +44,7 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) holding: Option<&'static str>,
     pub(crate) clients: u16,
     pub(crate) time: Duration,
+    pub(crate) origin: Origin,
 }
 
 /// No scenario may script more faults.
@@ -227,6 +229,9 @@ impl Surroundings<'_> {
             who: self.selectors(fields.get("who"), default.who, Kind::Slow)?,
         };
         fields.finish("faults")?;
+        if self.origin == Origin::Stored {
+            return Ok(if plan.kinds.is_empty() { Faults::None } else { Faults::Planned(plan) });
+        }
         let room = interval * overlap;
         if duration >= room {
             let message = match overlap {
@@ -497,6 +502,14 @@ impl Surroundings<'_> {
             }
             return Err(problem.suggest(did_you_mean(text, &known, "grudges")));
         };
+        if self.origin == Origin::Stored {
+            // Early versions took one of two nodes for a minority.
+            return Ok(match grudge {
+                Grudge::MajorityMinority | Grudge::BareMajority if self.nodes() == 2 => Grudge::IsolateOne,
+                Grudge::PrimaryMinority if self.nodes() == 2 => Grudge::PrimaryAlone,
+                other => other,
+            });
+        }
         if grudge.needs_primary() && !self.target.leads() {
             return Err(self.nobody_leads(field, text));
         }
@@ -546,6 +559,11 @@ impl Surroundings<'_> {
     }
 
     fn check_selector(&self, selector: Selector, field: &Field<'_>, kind: Kind) -> Result<Selector, Problem> {
+        let hits_a_client = nodes_only(kind) && matches!(selector, Selector::Holder | Selector::Client);
+        if self.origin == Origin::Stored && !hits_a_client {
+            // In early versions a minority had at least one node.
+            return Ok(if selector == Selector::Minority && self.nodes() < 3 { Selector::One } else { selector });
+        }
         if selector.needs_primary() && !self.target.leads() {
             return Err(self.nobody_leads(field, selector.name()));
         }
@@ -564,7 +582,7 @@ impl Surroundings<'_> {
                 None => "use another selector".into(),
             }));
         }
-        if nodes_only(kind) && matches!(selector, Selector::Holder | Selector::Client) {
+        if hits_a_client {
             return Err(only_nodes(kind, field));
         }
         Ok(selector)

@@ -7,6 +7,7 @@ use smol_str::SmolStr;
 use crate::document::{self, Located};
 use crate::error::{Place, Problem, shown};
 use crate::fields::{Field, Fields};
+use crate::scenario::Origin;
 use crate::yaml::{list, map, map_of, time};
 
 /// Reads which plug is meant and what is said about it: a name alone, or a map with a `kind`.
@@ -47,6 +48,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) bugs: Vec<&'static str>,
     /// What else there is.
     pub(crate) plugs: &'a Plugs<'a>,
+    pub(crate) origin: Origin,
 }
 
 impl Reader<'_> {
@@ -84,7 +86,7 @@ impl Reader<'_> {
                 if !fits(text) {
                     return Err(field.mismatch(wanted));
                 }
-                if let Some(reserved) = option.reserved(text) {
+                if let Some(reserved) = option.reserved(text).filter(|_| self.origin == Origin::User) {
                     let problem = field.problem(format!("{} can't be `{}`", field.path, shown(text)));
                     return Err(
                         problem.suggest(format!("what begins with `{reserved}` is Duress's own; choose another"))

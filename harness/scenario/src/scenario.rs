@@ -117,6 +117,15 @@ impl Default for Limits {
     }
 }
 
+/// Where a scenario's text comes from, which decides how it is validated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A user wrote it, and it is about to run. Every rule applies.
+    User,
+    /// A run stored it, perhaps under the rules of an earlier version. Only keys, types and bounds are checked.
+    Stored,
+}
+
 const MAX_EVENTS: u64 = 50_000_000;
 const MAX_CLIENTS: u16 = 16;
 /// No target has more nodes.
@@ -134,6 +143,27 @@ impl Scenario {
     /// # Errors
     /// If the text is not a scenario, or asks for what can't be.
     pub fn parse(text: &str, file: &str, overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
+        Scenario::parse_from(Origin::User, text, file, overrides, plugs)
+    }
+
+    /// Reads the scenario that a run has stored. The run has already happened, so the rules about what may run are not
+    /// applied again, and no file that the scenario names is read.
+    ///
+    /// The result describes the run. It is safe to run only if it [can be written](Scenario::can_be_written).
+    ///
+    /// # Errors
+    /// If the text is not a scenario, or names a plugin that this program lacks.
+    pub fn parse_stored(text: &str, file: &str, plugs: &Plugs<'_>) -> Result<Scenario, Error> {
+        Scenario::parse_from(Origin::Stored, text, file, &[], plugs)
+    }
+
+    fn parse_from(
+        origin: Origin,
+        text: &str,
+        file: &str,
+        overrides: &[Override],
+        plugs: &Plugs<'_>,
+    ) -> Result<Scenario, Error> {
         let stem = Path::new(file).file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
         let read = || {
             let mut root = document::parse(text, None)?;
@@ -147,7 +177,7 @@ impl Scenario {
                 overrides.iter().try_for_each(|one| one.apply(&mut root))?;
             }
             let base = Path::new(file).parent().unwrap_or(Path::new(""));
-            let scenario = Scenario::read(&root, &name_from(&stem), plugs, base)?;
+            let scenario = Scenario::read(&root, &name_from(&stem), plugs, base, origin)?;
             match &root.value {
                 document::Value::Map(entries) if entries.iter().any(|entry| entry.key == "target") => Ok(scenario),
                 _ => {
@@ -182,6 +212,18 @@ impl Scenario {
     /// # Errors
     /// If it is none, or can't be done in this scenario.
     pub fn fault(&self, text: &str, file: &str) -> Result<Fault, Error> {
+        self.fault_from(Origin::User, text, file)
+    }
+
+    /// Like [`fault`](Scenario::fault), for a fault that an earlier version may have stored.
+    ///
+    /// # Errors
+    /// If the text is not a fault, or names a host that this scenario lacks.
+    pub fn stored_fault(&self, text: &str, file: &str) -> Result<Fault, Error> {
+        self.fault_from(Origin::Stored, text, file)
+    }
+
+    fn fault_from(&self, origin: Origin, text: &str, file: &str) -> Result<Fault, Error> {
         let read = || {
             let root = document::parse(text, None)?;
             let around = Surroundings {
@@ -190,6 +232,7 @@ impl Scenario {
                 holding: None,
                 clients: self.clients,
                 time: self.time,
+                origin,
             };
             around.lone_fault(&Field { node: &root, path: "fault".into() })
         };
@@ -215,7 +258,7 @@ impl Scenario {
             for one in overrides {
                 one.apply(&mut root)?;
             }
-            Scenario::read(&root, "", plugs, Path::new(""))
+            Scenario::read(&root, "", plugs, Path::new(""), Origin::User)
         };
         let mut scenario = read().map_err(|problem: Problem| problem.locate(NAMELESS, ""))?;
         if scenario.name.is_empty() {
@@ -268,7 +311,7 @@ impl Scenario {
     }
 
     /// Files that it names are meant from `base`.
-    fn read(root: &Located, name: &str, plugs: &Plugs<'_>, base: &Path) -> Result<Scenario, Problem> {
+    fn read(root: &Located, name: &str, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Scenario, Problem> {
         let mut fields = match &root.value {
             document::Value::Map(_) => Field { node: root, path: String::new() }.fields("a map")?,
             _ => {
@@ -291,22 +334,22 @@ impl Scenario {
         fields.finish("the scenario")?;
         let name = given_name.map_or(Ok(name.to_string()), |field| read_name(&field))?;
         let target = match target {
-            Some(target) => Target::read(&target, plugs, base)?,
+            Some(target) => Target::read(&target, plugs, base, origin)?,
             None => Target::usual(plugs, base)?,
         };
-        let workload = Workload::read(workload.as_ref(), &target, plugs)?;
+        let workload = Workload::read(workload.as_ref(), &target, plugs, origin)?;
         let time = time.map_or(Ok(Duration::from_secs(30)), |field| field.duration(SECOND..=DAY))?;
         let hosts = hosts.map_or(Ok(Places::default()), |field| read_places(&field, base))?;
         // On the hosts' own network they are where this program is, which is one host.
         let usual = if hosts.network == Network::Host { 1 } else { 2 };
         let clients = clients.map_or(Ok(usual), |field| field.integer(1..=MAX_CLIENTS.into()).map(|n| n as u16))?;
         let holding = plugs.workloads.iter().find(|workload| workload.holds()).map(|workload| workload.name());
-        let around = Surroundings { target: &target, workload: &workload, holding, clients, time };
+        let around = Surroundings { target: &target, workload: &workload, holding, clients, time, origin };
         let faults = Faults::read(faults.as_ref(), &around)?;
-        let checkers = checkers.map(|field| Checker::read_all(&field, plugs)).transpose()?;
+        let checkers = checkers.map(|field| Checker::read_all(&field, plugs, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
         let limits = match limits {
-            Some(field) => Limits::read(field.fields("a map")?, &target, plugs)?,
+            Some(field) => Limits::read(field.fields("a map")?, &target, plugs, origin)?,
             None => Limits::default(),
         };
         let seed = seed.and_then(Field::some).map(|field| field.integer(0..=u64::MAX)).transpose()?;
@@ -374,11 +417,11 @@ impl Limits {
         }
     }
 
-    fn read(mut fields: Fields<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<Limits, Problem> {
-        let reader = Reader { plug: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugs };
+    fn read(mut fields: Fields<'_>, target: &Target, plugs: &Plugs<'_>, origin: Origin) -> Result<Limits, Problem> {
+        let reader = Reader { plug: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugs, origin };
         let options = reader.read(&mut fields)?;
         fields.finish("limits")?;
-        if let Some(field) = fields.get("heal").and_then(Field::some) {
+        if let Some(field) = fields.get("heal").and_then(Field::some).filter(|_| origin == Origin::User) {
             read_heal(&field, target, plugs)?;
         }
         Ok(Limits::of(&options))

@@ -13,6 +13,7 @@ use crate::document;
 use crate::error::{Problem, did_you_mean, shown};
 use crate::faults::{KINDS, MAX_FAULTS, Surroundings, write_fault};
 use crate::fields::{Field, Fields};
+use crate::scenario::Origin;
 use crate::yaml::{list, map_of, time};
 
 /// The longest that anything may last or be waited for.
@@ -363,7 +364,7 @@ impl<'a> Script<'a, '_> {
             };
             let end = begins.saturating_add(timed.lasts);
             let all = self.around.time;
-            if end > all {
+            if end > all && self.around.origin == Origin::User {
                 let message = match timed.when {
                     None => format!("{path} ends at {end:?}, after the scenario's time of {all:?}"),
                     Some(_) => format!("{path} ends at {end:?} at the earliest, after the scenario's time of {all:?}"),

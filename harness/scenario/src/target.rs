@@ -9,6 +9,7 @@ use duress_plug::{Bug, Facts, Opts, Plugs, Shrink, Value};
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::plugs::{self, Reader};
+use crate::scenario::Origin;
 
 /// The system under test.
 #[derive(Clone)]
@@ -146,17 +147,17 @@ impl Target {
     }
 
     /// Reads what is said of it. Its files and directories are meant from `base`.
-    pub(crate) fn read(field: &Field<'_>, plugs: &Plugs<'_>, base: &Path) -> Result<Target, Problem> {
+    pub(crate) fn read(field: &Field<'_>, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Target, Problem> {
         let known: Vec<_> = plugs.targets.iter().map(|plug| (plug.name(), *plug)).collect();
         plugs::named(field, &known, "the name of a target or a map", |plug, fields| {
-            Target::of(plug, fields, plugs, base)
+            Target::of(plug, fields, plugs, base, origin)
         })
     }
 
     /// What is meant where nothing is said.
     pub(crate) fn usual(plugs: &Plugs<'_>, base: &Path) -> Result<Target, Problem> {
         match plugs.targets.first() {
-            Some(plug) => Target::of(*plug, Fields::none("target"), plugs, base),
+            Some(plug) => Target::of(*plug, Fields::none("target"), plugs, base, Origin::User),
             None => Err(Fields::none("target").problem("", "there is no target at all")),
         }
     }
@@ -166,12 +167,20 @@ impl Target {
         mut fields: Fields<'_>,
         plugs: &Plugs<'_>,
         base: &Path,
+        origin: Origin,
     ) -> Result<Target, Problem> {
         let bugs = plug.bugs().iter().map(|bug| bug.name).collect();
-        let reader = Reader { plug: plug.name(), options: plug.options(), facts: None, bugs, plugs };
+        let reader = Reader { plug: plug.name(), options: plug.options(), facts: None, bugs, plugs, origin };
         let mut options = reader.read(&mut fields)?;
         fields.finish(&format!("target ({})", plug.name()))?;
-        let settled = plug.resolve(&mut options, base).and_then(|()| Target::new(plug, options));
+        let settled = match origin {
+            Origin::User => plug.resolve(&mut options, base).and_then(|()| Target::new(plug, options)),
+            // The options were resolved before they were stored.
+            Origin::Stored => {
+                let facts = plug.facts(&options).or_else(|problem| plug.stored_facts(&options).ok_or(problem));
+                facts.map(|facts| Target { plug, options, facts })
+            }
+        };
         settled.map_err(|problem| plugs::located(problem, &fields))
     }
 

@@ -8,6 +8,7 @@ use crate::Target;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::plugs::{self, Reader};
+use crate::scenario::Origin;
 
 /// What is asked of the target.
 #[derive(Clone)]
@@ -101,8 +102,13 @@ impl Workload {
         }
     }
 
-    pub(crate) fn read(field: Option<&Field<'_>>, target: &Target, plugs: &Plugs<'_>) -> Result<Workload, Problem> {
-        let of = |plug, fields: Fields<'_>| Workload::of(plug, fields, target, plugs);
+    pub(crate) fn read(
+        field: Option<&Field<'_>>,
+        target: &Target,
+        plugs: &Plugs<'_>,
+        origin: Origin,
+    ) -> Result<Workload, Problem> {
+        let of = |plug, fields: Fields<'_>| Workload::of(plug, fields, target, plugs, origin);
         match (field, plugs.workloads.first()) {
             (Some(field), _) => {
                 let known: Vec<_> = plugs.workloads.iter().map(|plug| (plug.name(), *plug)).collect();
@@ -122,10 +128,11 @@ impl Workload {
         mut fields: Fields<'_>,
         target: &Target,
         plugs: &Plugs<'_>,
+        origin: Origin,
     ) -> Result<Workload, Problem> {
         let name = plug.name();
         let facts = Some(target.facts());
-        let reader = Reader { plug: name, options: plug.options(), facts, bugs: Vec::new(), plugs };
+        let reader = Reader { plug: name, options: plug.options(), facts, bugs: Vec::new(), plugs, origin };
         let options = reader.read(&mut fields)?;
         for (absent, instead) in plug.lacks() {
             if fields.has(absent) {
@@ -133,6 +140,9 @@ impl Workload {
             }
         }
         fields.finish(&format!("workload ({name})"))?;
+        if origin == Origin::Stored {
+            return Ok(Workload { plug, options });
+        }
         plug.check(&options, target.kind(), target.facts()).map_err(|problem| plugs::located(problem, &fields))?;
         let lacks = |function: &&str| !target.facts().open && !target.facts().serves(function);
         if let Some(function) = plug.functions(&options).into_iter().find(lacks) {

@@ -46,36 +46,46 @@ impl Target for Exec {
         let ready = options.group("ready").map(|ready| ready.duration("within"));
         facts(options, groups, ready.unwrap_or(Facts::default().ready))
     }
+
+    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
+        let servers = Group::servers(options.integer("nodes") as u16);
+        Some(declared_facts(options, [vec![servers], plan::groups(options).ok()?].concat()))
+    }
 }
 
 /// What follows from what is said of a target as a whole.
 pub(crate) fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<Facts, Problem> {
-    let count = u64::from(groups.iter().filter(|group| group.serves).map(|group| group.count).sum::<u16>());
+    let count = servers(&groups);
     let clients = plan::clients(options, &plan::anywhere(&groups))?;
-    let quorum = options.maybe_integer("quorum");
-    if let Some(quorum) = quorum.filter(|quorum| *quorum > count) {
+    if let Some(quorum) = options.maybe_integer("quorum").filter(|quorum| *quorum > count) {
         let message = format!("target.quorum ({quorum}) is more than there are nodes ({count})");
         return Err(Problem::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
     }
     let (functions, open) = clients.operations(options);
+    Ok(Facts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
+}
+
+fn servers(groups: &[Group]) -> u64 {
+    groups.iter().filter(|group| group.serves).map(|group| u64::from(group.count)).sum()
+}
+
+/// The facts that the options state directly, without validating the commands and the client.
+pub(crate) fn declared_facts(options: &Opts, groups: Vec<Group>) -> Facts {
     let text = |name| options.maybe_text(name).map(|text| text.to_string()).unwrap_or_default();
-    Ok(Facts {
+    Facts {
+        quorum: options.maybe_integer("quorum").filter(|quorum| *quorum < servers(&groups)).map(|quorum| quorum as u16),
         groups,
         leads: options.group("role").is_some(),
-        quorum: quorum.map(|quorum| quorum as u16).filter(|quorum| u64::from(*quorum) < count),
-        attempt_timeout: clients.timeout,
-        ready,
         settle: options.duration("settle"),
         probe: match options.group("client").map(|client| client.choice("probe")) {
             Some("read") => "read",
             _ => "write",
         },
-        functions,
-        open,
+        open: true,
         promises: text("promises").into(),
         assumes: text("assumes").into(),
         ..Facts::default()
-    })
+    }
 }
 
 /// Whether the scenario wants its client tested before the workload.
