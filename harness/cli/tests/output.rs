@@ -119,7 +119,7 @@ fn wrong_command_lines_are_told_as_they_are_asked_for() {
 /// A file whose run is another one than was found is never valid, and says why it is.
 fn edited_findings_are_known(repro: &str) {
     let replay = |file: &str| {
-        let output = duress(&["replay", file]).output().unwrap();
+        let output = duress(&["replay", file, "--search", "200ms"]).output().unwrap();
         (output.status.code(), words(&output.stdout))
     };
     let (code, said) = replay(repro);
@@ -133,4 +133,5 @@ fn edited_findings_are_known(repro: &str) {
     std::fs::write(&other, edited).unwrap();
     let (code, said) = replay(&other);
     assert!(code == Some(2) && said.contains("THE RUN DIFFERS") && said.contains("was edited"), "{said}");
+    assert!(said.contains("The violation no longer occurs"), "{said}");
 }

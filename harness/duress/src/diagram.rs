@@ -7,26 +7,27 @@ use clap::Args;
 use duress_history::{Event, EventKind, Time};
 use duress_hunt::{BUDGET, Case, Repro, target_checkers};
 use duress_report::diagram::Diagram;
+use duress_sim::SimRun;
 use serde_json::json;
 
 use crate::check::input::Input;
 use crate::exit::Failure;
 use crate::messages::{around, draw, finished};
 use crate::rundir::RunDir;
-use crate::simulated::{simulator, write};
-use crate::{assemble, judge, options, out, plugs, program, reports};
+use crate::simulated::{simulator, trace, write};
+use crate::{assemble, judge, messages, options, out, plugs, program, replay, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   duress diagram duress-runs/atc-hunt/latest/linearizable.repro.yaml -o messages.svg
   duress diagram duress-runs/atc/latest --from 4.2s --to 4.5s > messages.svg
 
-A simulated run is carried out again, which gives the same messages. Of a run of real processes what
-`duress run --pcap` captured is drawn.";
+A simulated run is simulated again to get its messages, with a warning if the trace differs from the
+stored one. For real processes, the frames that `duress run --pcap` captured are drawn.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DiagramArgs {
-    /// A *.repro.yaml file, or the directory of a run
+    /// A *.repro.yaml file, or the directory of a run or a hunt
     run: PathBuf,
     /// Where to write it [default: standard output]
     #[arg(short, long, value_name = "FILE")]
@@ -47,14 +48,10 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     let time = |option, text: &Option<String>| text.as_ref().map(|text| options::duration(option, text)).transpose();
     let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
     let chosen = |found: (Time, Time)| (from.map_or(found.0, Time::from), to.map_or(found.1, Time::from));
-    let (from, to, svg) = match Ran::find(&args.run)? {
+    let Drawing { from, to, svg, same_run } = match Ran::find(&args.run)? {
         Ran::Real(directory) => captured(&directory, chosen)?,
-        Ran::Simulated(case) => {
-            assemble::can_be_simulated(&case.scenario)?;
-            let found = if from.is_some() && to.is_some() { (Time(0), Time(0)) } else { moments(&case) };
-            let (from, to) = chosen(found);
-            (from, to, draw(&case, from, to, true))
-        }
+        Ran::Simulated(directory) => simulated(&directory, chosen)?,
+        Ran::Finding(repro) => finding(&repro, chosen)?,
     };
     if svg.is_empty() {
         return Err(Failure::Usage(format!("no node sent anything from {from} to {to}")));
@@ -65,39 +62,85 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     }
     if args.json {
         let millis = |time: Time| time.0 as f64 / 1e6;
-        out::json("diagram", None, json!({ "file": args.output, "from_ms": millis(from), "to_ms": millis(to) }));
+        let drawn = json!({ "file": args.output, "from_ms": millis(from), "to_ms": millis(to), "same_run": same_run });
+        out::json("diagram", None, drawn);
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// An SVG and the time that it covers.
+struct Drawing {
+    from: Time,
+    to: Time,
+    svg: String,
+    /// Whether a second simulation reproduced the stored run. `None` for real processes.
+    same_run: Option<bool>,
+}
+
 /// What was run.
 enum Ran {
-    Simulated(Box<Case>),
+    Finding(Box<Repro>),
+    Simulated(RunDir),
     Real(RunDir),
 }
 
 impl Ran {
     fn find(path: &Path) -> Result<Ran, Failure> {
+        if path.join("hunt.json").is_file() {
+            return Ran::finding(&replay::finding_in(path)?);
+        }
         if path.is_file() {
-            let repro = Repro::parse(&options::read(path)?, &path.display().to_string(), &plugs::all());
-            let repro = repro.map_err(|error| Failure::Usage(error.to_string()))?;
-            return Ok(Ran::Simulated(Box::new(repro.case)));
+            return Ran::finding(path);
         }
         match Input::find(path)? {
-            Input::Run(directory) if directory.is_simulated() => {
-                Ok(Ran::Simulated(Box::new(Case::of(&options::stored(&directory)?))))
-            }
+            Input::Run(directory) if directory.is_simulated() => Ok(Ran::Simulated(directory)),
             Input::Run(directory) => Ok(Ran::Real(directory)),
             _ => Err(Failure::Usage(format!("{} is neither a finding nor a run", path.display()))),
         }
     }
+
+    fn finding(file: &Path) -> Result<Ran, Failure> {
+        let repro = Repro::parse(&options::read(file)?, &file.display().to_string(), &plugs::all());
+        Ok(Ran::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
+    }
+}
+
+/// Draws a repro. It stores no history, so if its trace differs, the new run is drawn and labelled as different.
+fn finding(repro: &Repro, chosen: impl Fn((Time, Time)) -> (Time, Time)) -> Result<Drawing, Failure> {
+    assemble::can_be_simulated(&repro.case.scenario)?;
+    let run = simulator().simulate(&repro.case);
+    let (from, to) = chosen(moments(&repro.case, &run));
+    let (mut diagram, _) = messages::simulate(&repro.case, from, to);
+    let mismatch = trace::repro_mismatch(repro, &run);
+    if let Some(mismatch) = &mismatch {
+        eprintln!("warning: {mismatch}. The diagram shows the new run.");
+        diagram.note(to, "THIS RUN DIFFERS from the stored finding");
+    }
+    let svg = finished(diagram, &run.events, from, to, true);
+    Ok(Drawing { from, to, svg, same_run: Some(mismatch.is_none()) })
+}
+
+/// Draws a stored simulation: with messages if it can be repeated, and otherwise from its history alone.
+fn simulated(directory: &RunDir, chosen: impl Fn((Time, Time)) -> (Time, Time)) -> Result<Drawing, Failure> {
+    let scenario = options::stored(directory)?;
+    if let Some((case, run)) = trace::repeat(directory, &scenario, &judge::history(directory)?.events) {
+        let (from, to) = chosen(moments(&case, &run));
+        return Ok(Drawing { from, to, svg: draw(&case, from, to, true), same_run: Some(true) });
+    }
+    eprintln!(
+        "warning: {}. The diagram shows the stored operations and faults, without messages.",
+        trace::mismatch(directory)
+    );
+    let judged = judge::check(directory, &scenario, &judge::budget_of(&scenario).into(), |_| Ok(()))?;
+    let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let (from, to) = chosen(reports::window(&run, &judged.results.reports));
+    let mut diagram = messages::operations(scenario.host_names(), run.events);
+    diagram.note(to, "Stored history only: no messages are shown");
+    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: Some(false) })
 }
 
 /// What real processes sent each other, as far as it was captured.
-fn captured(
-    directory: &RunDir,
-    chosen: impl Fn((Time, Time)) -> (Time, Time),
-) -> Result<(Time, Time, String), Failure> {
+fn captured(directory: &RunDir, chosen: impl Fn((Time, Time)) -> (Time, Time)) -> Result<Drawing, Failure> {
     if !directory.capture().is_file() {
         return Err(Failure::Usage(format!(
             "{} is a run of real processes: which messages they sent is known only if `{} run --pcap` captured them",
@@ -113,15 +156,13 @@ fn captured(
     let started = run.header.as_ref().map_or(0, |header| header.started_unix_ms) * 1_000_000;
     crate::captured::draw(&directory.capture(), started, from, to, &mut diagram)
         .map_err(|e| Failure::infrastructure("can't read the capture", e))?;
-    Ok((from, to, finished(diagram, run.events, from, to, true)))
+    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: None })
 }
 
 /// When it went wrong, or the first thing that the workload asked for.
-fn moments(case: &Case) -> (Time, Time) {
-    let mut simulator = simulator();
-    let run = simulator.simulate(case);
-    let checkers = target_checkers(simulator.as_ref(), &case.scenario);
-    let judgement = duress_hunt::judge(&run, &checkers, &BUDGET);
+fn moments(case: &Case, run: &SimRun) -> (Time, Time) {
+    let checkers = target_checkers(simulator().as_ref(), &case.scenario);
+    let judgement = duress_hunt::judge(run, &checkers, &BUDGET);
     let core = judgement.violations.iter().map(|violation| &violation.core).find(|core| !core.is_empty());
     let asked = |event: &Event| matches!(&event.kind, EventKind::Invoke(invocation) if !invocation.op.is_probe());
     match (core, run.events.iter().position(asked)) {

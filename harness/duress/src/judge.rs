@@ -49,11 +49,8 @@ pub(crate) fn check(
     settings: &Settings,
     accept: impl FnOnce(&[Box<dyn Judge>]) -> Result<(), Failure>,
 ) -> Result<Judged, Failure> {
-    let path = directory.history();
-    let failed = |e: &dyn std::fmt::Display| Failure::Infrastructure(format!("{}: {e}", path.display()));
-    let file = std::fs::File::open(&path).map_err(|e| failed(&e))?;
-    let stored = jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| failed(&e))?;
-    let run = Run::new(&stored.events, stored.truncated).map_err(|e| failed(&e))?;
+    let stored = history(directory)?;
+    let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
     let checkers = assemble::checkers(scenario, directory.by_hand().exists().then_some(&run));
     accept(&checkers)?;
     let mut reports = check_all(&run, &checkers, settings).reports;
@@ -61,6 +58,16 @@ pub(crate) fn check(
     reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
     drop(run);
     Ok(Judged { results: Results::of(reports), facts: facts(directory), stored, interrupted: false })
+}
+
+/// Reads a run's history.
+pub(crate) fn history(directory: &RunDir) -> Result<Stored, Failure> {
+    let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e))?;
+    jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e))
+}
+
+fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
+    Failure::Infrastructure(format!("{}: {error}", directory.history().display()))
 }
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.

@@ -1,8 +1,9 @@
 //! The messages of a simulated run, drawn.
 
-use duress_history::{Event, EventKind, Time};
+use duress_history::{Event, EventKind, Host, Time};
 use duress_hunt::{Case, What, story};
 use duress_report::diagram::Diagram;
+use duress_sim::SimRun;
 
 use crate::simulated::simulator;
 
@@ -29,6 +30,12 @@ fn brief(what: &str) -> &str {
 /// Carries a case out again and draws what its nodes told each other from one moment to another. `alone`: for a file of
 /// its own. Empty if nothing was told.
 pub(crate) fn draw(case: &Case, from: Time, to: Time, alone: bool) -> String {
+    let (diagram, run) = simulate(case, from, to);
+    finished(diagram, &run.events, from, to, alone)
+}
+
+/// Simulates a case, and collects the messages that a diagram from `from` to `to` needs.
+pub(crate) fn simulate(case: &Case, from: Time, to: Time) -> (Diagram, SimRun) {
     let mut diagram = Diagram::new(case.scenario.node_names());
     // Messages under way at the beginning are drawn from where they were sent, and those at the end are not lost; that is
     // not far away.
@@ -47,7 +54,20 @@ pub(crate) fn draw(case: &Case, from: Time, to: Time, alone: bool) -> String {
             What::Lost { .. } | What::Noted(_) => {}
         }
     });
-    finished(diagram, &run.events, from, to, alone)
+    (diagram, run)
+}
+
+/// A diagram of a history alone: each operation is marked at the client host that invoked it.
+pub(crate) fn operations(hosts: Vec<Host>, events: &[Event]) -> Diagram {
+    let mut diagram = Diagram::new(hosts);
+    for event in events {
+        if let EventKind::Invoke(invocation) = &event.kind
+            && let Some(client) = &invocation.client
+        {
+            diagram.point(event.time, &client.host, &invocation.op.to_string());
+        }
+    }
+    diagram
 }
 
 /// A diagram with what the history says of this time beside it.

@@ -1,6 +1,8 @@
 //! `duress replay`: repeats what a hunt found, exactly in the simulator, or as far as that goes on
 //! a real cluster.
 
+mod simulation;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,15 +13,14 @@ use duress_backend::Backend;
 use duress_checkers::{Class, Results, Verdict};
 use duress_fault::{Fault, Selector, Timed, Trigger};
 use duress_history::{Event, EventKind};
-use duress_hunt::{BUDGET, Judgement, Property, Repro, Step, What, judge, story, target_checkers, trace};
+use duress_hunt::{Property, Repro};
 use duress_scenario::{Faults, Scenario};
-use duress_sim::SimRun;
 use serde_json::json;
 
 use crate::bundle::{self, Bundled};
 use crate::exit::{self, Failure};
 use crate::rundir::RunDir;
-use crate::simulated::{simulator, write};
+use crate::simulated::{simulator, trace, write};
 use crate::{assemble, backends, options, out, plugs, program, run};
 
 #[derive(Debug, Args)]
@@ -39,11 +40,15 @@ pub(crate) struct ReplayArgs {
     /// How often
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) times: u32,
-    /// On a real cluster the schedule is stretched by this factor: what was shrunk to the least
-    /// that does in virtual time leaves no room in real time
-    #[arg(long, value_name = "FACTOR", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub(crate) stretch: u32,
-    /// Where real runs are kept
+    /// Multiply the times of a repro's faults by this factor on a real cluster, where a minimized schedule
+    /// is too tight [default: 3]
+    #[arg(long, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub(crate) stretch: Option<u32>,
+    /// If the simulated run differs and misses the violation, try other seeds with the same schedule for this
+    /// long; 0s turns that off [default: 5s]
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) search: Option<String>,
+    /// Where real runs and new repro files are kept
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
     /// Print what came of it as JSON
@@ -51,8 +56,22 @@ pub(crate) struct ReplayArgs {
     pub(crate) json: bool,
 }
 
+const DEFAULT_STRETCH: u32 = 3;
+
+impl ReplayArgs {
+    /// Refuses `--stretch` in a replay that keeps the stored times.
+    fn require_stored_times(&self) -> Result<(), Failure> {
+        match self.stretch {
+            None | Some(1) => Ok(()),
+            Some(_) => Err(Failure::Usage(
+                "--stretch applies only to a repro on a real cluster, as with --world local; this replay keeps the stored times".into(),
+            )),
+        }
+    }
+}
+
 /// The finding of a hunt's directory, if there is one and no other.
-fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
+pub(crate) fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     let entries = std::fs::read_dir(directory);
     let entries = entries.map_err(|e| Failure::Usage(format!("can't look into {}: {e}", directory.display())))?;
     let is_finding = |path: &PathBuf| path.to_string_lossy().ends_with(".repro.yaml");
@@ -91,7 +110,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     // A file from somebody else must not run programs, nor be played by a simulator that can't.
     assemble::can_be_simulated(&repro.case.scenario)?;
     match args.world.as_deref().unwrap_or(backends::SIM) {
-        backends::SIM => simulated(&repro, Repro::is_edited(&String::from_utf8_lossy(&bytes)), args),
+        backends::SIM => simulation::replay(&repro, Repro::is_edited(&String::from_utf8_lossy(&bytes)), args),
         world => real(run::backend(world)?, &repro, args),
     }
 }
@@ -116,7 +135,8 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
     if !args.json && version != env!("CARGO_PKG_VERSION") {
         println!("written by Duress {version}; this is {}", crate::version());
     }
-    let property = Property::named(broken.first().map_or("linearizable", String::as_str));
+    args.require_stored_times()?;
+    let property = Property::stored(broken.first().map_or("linearizable", String::as_str), &scenario);
     let backend = run::backend(world)?;
     if !args.json {
         println!(
@@ -125,120 +145,6 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
         );
     }
     play(backend, &scenario, &property, args)
-}
-
-/// No more steps than this are drawn; a chart that long is read by nobody.
-const CHARTED: usize = 2_000;
-
-fn simulated(repro: &Repro, edited: Option<bool>, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let mut simulator = simulator();
-    let mut steps = Vec::new();
-    let mut run = match args.trace {
-        true => simulator.traced(&repro.case, &mut |step| steps.push(step)),
-        false => simulator.simulate(&repro.case),
-    };
-    for _ in 1..args.times {
-        let again = simulator.simulate(&repro.case);
-        if again.trace_hash != run.trace_hash {
-            return Err(Failure::Infrastructure("two runs of the same file differ: a fault of the simulator".into()));
-        }
-        simulator.recycle(std::mem::replace(&mut run, again));
-    }
-    if args.trace {
-        show_trace(repro, &run, steps);
-    }
-    let checkers = target_checkers(simulator.as_ref(), &repro.case.scenario);
-    let judgement = judge(&run, &checkers, &BUDGET);
-    let same = run.trace_hash == repro.trace_hash;
-    let core = judgement.of(&repro.property).map(|violation| &violation.core[..]).unwrap_or_default();
-    let story = story::story(&run.events, core);
-    let (verdict, summary) = judged(repro, &judgement, same);
-    let explanation = judgement.of(&repro.property).map(|violation| violation.explanation.clone()).unwrap_or_default();
-    let why = (!same).then(|| why_another(repro, edited));
-    if args.json {
-        out::json(
-            "replay",
-            Some(&repro.case.scenario),
-            json!({
-                "verdict": verdict,
-                "property": repro.property.name(),
-                "summary": summary,
-                "explanation": explanation,
-                "story": story,
-                "times": args.times,
-                "same_run": same,
-                "why_another": why,
-                "trace_hash": format!("{:016x}", run.trace_hash),
-                "written_by": repro.version,
-            }),
-        );
-        return Ok(exit::of(verdict));
-    }
-    story.iter().for_each(|line| println!("{line}"));
-    let sign = if verdict == Verdict::Invalid { "," } else { ":" };
-    println!("\n{}{sign} {summary}", verdict.to_string().to_uppercase());
-    explanation.iter().for_each(|line| println!("  {line}"));
-    match why {
-        None => {
-            let times =
-                if args.times > 1 { format!(", {} of {} times", args.times, args.times) } else { String::new() };
-            println!("repeated exactly{times}: trace hash {:016x}", run.trace_hash);
-        }
-        Some(why) => {
-            println!(
-                "\nTHE RUN DIFFERS from the one that was found: its trace hash is {:016x}, and the file's is {:016x}.\n{why}",
-                run.trace_hash, repro.trace_hash
-            );
-        }
-    }
-    Ok(exit::of(verdict))
-}
-
-/// The verdict on a replayed run, and the words that follow it. Another run than the one that was found may
-/// be invalid as well; that it isn't says nothing.
-fn judged(repro: &Repro, judgement: &Judgement, same: bool) -> (Verdict, String) {
-    let property = &repro.property;
-    if let Some(violation) = judgement.of(property) {
-        return (Verdict::Invalid, format!("{property}: {}", violation.summary));
-    }
-    if !judgement.violations.is_empty() {
-        let others: Vec<&str> = judgement.violations.iter().map(|v| v.property.name()).collect();
-        return (Verdict::Invalid, format!("but not {property}: {} is violated", others.join(", ")));
-    }
-    match &judgement.unknown {
-        Some(why) => (Verdict::Unknown, why.clone()),
-        None if same => (Verdict::Valid, format!("{property} is not violated any more")),
-        None => (Verdict::Unknown, format!("{property} is not violated, in a run that is not the one that was found")),
-    }
-}
-
-/// Why a file gives another run than it was written for.
-fn why_another(repro: &Repro, edited: Option<bool>) -> String {
-    let (then, now) = (&repro.version, crate::version());
-    match edited {
-        Some(true) => "The file was edited after it was written.".into(),
-        _ if *then == now => format!(
-            "The file is as it was written, by this version of Duress, {now}: its code was changed without a commit."
-        ),
-        _ => format!(
-            "The code of the cluster or of the simulator has changed: the file was written by Duress {then}, this is {now}."
-        ),
-    }
-}
-
-fn show_trace(repro: &Repro, run: &SimRun, mut steps: Vec<Step>) {
-    let noted =
-        run.events.iter().filter_map(|event| Some(Step { at: event.time, what: What::Noted(story::noted(event)?) }));
-    steps.extend(noted);
-    // Stable: at the same moment, what happened inside comes before what the history says of it.
-    steps.sort_by_key(|step| step.at);
-    for step in &steps {
-        println!("{}", trace::line(step));
-    }
-    println!("\n{}", trace::chart(&repro.case.scenario.node_names(), &steps[..steps.len().min(CHARTED)]));
-    if steps.len() > CHARTED {
-        println!("… {} more steps are in the log above", steps.len() - CHARTED);
-    }
 }
 
 /// How often a finding showed.
@@ -256,10 +162,11 @@ struct Tally {
 /// Plays the schedule on a real cluster, again and again. There the file fixes what is asked for;
 /// what happens is up to the machine.
 fn real(backend: &dyn Backend, repro: &Repro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let scenario = stretched(repro, args.stretch);
+    let stretch = args.stretch.unwrap_or(DEFAULT_STRETCH);
+    let scenario = stretched(repro, stretch);
     if !args.json {
         println!("{}", options::describe(&scenario));
-        let times = match args.stretch {
+        let times = match stretch {
             1 => "at the file's times".to_owned(),
             factor => format!("with {factor} times the file's times"),
         };
@@ -278,6 +185,9 @@ fn play(
 ) -> Result<ExitCode, Failure> {
     if args.trace {
         return Err(Failure::Usage("--trace needs the simulator, and this replay runs on a real cluster".into()));
+    }
+    if args.search.is_some() {
+        return Err(Failure::Usage("--search needs the simulator; on a real cluster, use --times".into()));
     }
     run::check(backend, scenario)?;
     let mut tally = Tally::default();
@@ -396,6 +306,9 @@ impl Tally {
 /// are stretched, and who led or held a lock in the simulator is named by that part.
 fn stretched(repro: &Repro, stretch: u32) -> Scenario {
     let run = simulator().simulate(&repro.case);
+    if let Some(mismatch) = trace::repro_mismatch(repro, &run) {
+        eprintln!("warning: {mismatch}. Leaders and lock holders are taken from the new run.");
+    }
     let mut scenario = repro.case.scenario.clone();
     let mut faults = Vec::new();
     // Shrinking leaves gaps in the numbers, which triggers refer to.

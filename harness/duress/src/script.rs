@@ -166,7 +166,10 @@ impl Script {
             let line = line.split('#').next().unwrap_or_default().trim();
             let at = |what: String| ScriptError(format!("{file}:{}: {what}", first + number));
             match line.strip_prefix("finally ") {
-                Some(names) => script.broken.extend(names.split_whitespace().map(str::to_owned)),
+                Some(names) => {
+                    let current = |name| duress_hunt::Property::stored(name, &script.scenario).to_string();
+                    script.broken.extend(names.split_whitespace().map(current));
+                }
                 None if line.is_empty() => {}
                 None if script.lines.len() == MAX_LINES => return Err(at(format!("more than {MAX_LINES} lines"))),
                 None => {

@@ -1,5 +1,7 @@
 //! Targets in the simulated world: what carries out a [`Case`], whatever it is of.
 
+pub(crate) mod trace;
+
 use std::collections::BTreeMap;
 
 use duress_checkers::Judge;
@@ -117,13 +119,14 @@ impl Simulator for Simulations {
     }
 }
 
-/// Writes a run's history into its directory.
+/// Writes a run's history and trace hash into its directory.
 pub(crate) fn keep(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
     let mut history = Vec::new();
     for event in &run.events {
         jsonl::write(event, &mut history).map_err(|e| Failure::infrastructure("can't write the history", e))?;
     }
-    write(&directory.history(), &history)
+    write(&directory.history(), &history)?;
+    trace::store(run, directory).map_err(|e| Failure::infrastructure("can't write the trace hash", e))
 }
 
 /// Writes a file of a run directory.

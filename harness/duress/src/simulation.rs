@@ -11,10 +11,9 @@ use duress_sim::Ended;
 use crate::args::RunArgs;
 use crate::exit::Failure;
 use crate::judge::Judged;
-use crate::messages::draw;
 use crate::rundir::RunDir;
-use crate::simulated::{keep, simulator, write};
-use crate::{assemble, exit, judge, options, out, outputs, reports, signals};
+use crate::simulated::{keep, simulator, trace, write};
+use crate::{assemble, exit, judge, messages, options, out, outputs, reports, signals};
 
 /// Carries it out.
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
@@ -75,14 +74,18 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-/// What nodes told each other when it went wrong.
+/// The HTML of the messages around a stored run's violation; empty if it has none. They come from a second simulation, and
+/// are shown only if that reproduces the stored history.
 pub(crate) fn messages(judged: &Judged, case: &Case) -> String {
-    let reports = &judged.results.reports;
-    match judged.run() {
-        Some(run) if judged.results.verdict == Verdict::Invalid => {
-            let (from, to) = reports::window(&run, reports);
-            draw(case, from, to, false)
+    let invalid = judged.results.verdict == Verdict::Invalid;
+    let Some(run) = invalid.then(|| judged.run()).flatten() else { return String::new() };
+    let (from, to) = reports::window(&run, &judged.results.reports);
+    match trace::case(&case.scenario).map(|case| messages::simulate(&case, from, to)) {
+        Some((diagram, again)) if trace::same_history(&again, run.events) => {
+            messages::finished(diagram, run.events, from, to, false)
         }
-        _ => String::new(),
+        _ => {
+            "<p>The messages are not available: this version simulates a different run than the stored one.</p>".into()
+        }
     }
 }

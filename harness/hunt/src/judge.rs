@@ -6,6 +6,7 @@ use duress_checkers::faults::FaultsProven;
 use duress_checkers::service_level::ServiceLevel;
 use duress_checkers::stats::Stats;
 use duress_checkers::{Budget, Judge, Report, Run, Verdict, check_all};
+use duress_scenario::Scenario;
 use duress_sim::{Ended, SimRun};
 use smol_str::SmolStr;
 
@@ -41,6 +42,13 @@ impl Property {
             "panic" => Property::Panic,
             checker => Property::Checker(checker.into()),
         }
+    }
+
+    /// Like [`named`](Property::named), for a name that any version may have stored with `scenario`. The checker of the
+    /// set workload was first called `set`, which is now the name of a model.
+    pub fn stored(name: &str, scenario: &Scenario) -> Property {
+        let is_renamed = name == "set" && scenario.workload.kind() == "set" && scenario.checkers.is_none();
+        Property::named(if is_renamed { "set-replicas" } else { name })
     }
 }
 

@@ -6,6 +6,7 @@
 //! - [`hunt()`] runs many of them on all cores and says what it [found](Hunted).
 //! - [`shrink()`] makes a case smaller while it violates the same [`Property`].
 //! - [`Repro`] is the file that a finding is kept in.
+//! - [`search_nearby`] looks for a stored violation after the code has changed.
 //! - [`story`] and [`trace`] tell what happens in a run.
 //!
 //! What runs a case is a [`Simulator`], which whoever knows the target provides.
@@ -14,6 +15,7 @@ mod case;
 pub mod coverage;
 mod hunt;
 mod judge;
+mod nearby;
 mod repro;
 mod shrink;
 pub mod statistics;
@@ -26,6 +28,7 @@ pub use hunt::{
     BUDGET, Found, Growth, Hunted, MakeSimulator, Options, Progress, Simulator, case, hunt, target_checkers,
 };
 pub use judge::{Judgement, Property, Violation, judge};
+pub use nearby::{Nearby, Recurrence, search_nearby};
 pub use repro::{Repro, ReproError};
 pub use shrink::{Shrunk, Size, concrete, shrink};
 pub use swarm::{Extras, draw, implied};

@@ -369,7 +369,7 @@ impl File {
         };
         Ok(Repro {
             version: name(&self.duress, "duress", 64)?,
-            property: Property::named(&name(&self.violates, "violates", 64)?),
+            property: Property::stored(&name(&self.violates, "violates", 64)?, &case.scenario),
             summary: self.summary.chars().filter(|c| !c.is_control()).take(1_000).collect(),
             trace_hash: trace_hash.flatten().ok_or("trace_hash must be 16 hexadecimal digits")?,
             case,
@@ -490,7 +490,11 @@ fn write_timed(timed: &Timed) -> TimedRow {
 /// Whether a case's faults would be read back from its file: they may speak of hosts that it has no more.
 pub(crate) fn has_possible_faults(case: &Case) -> bool {
     let hosts = case.scenario.host_names().into_iter().collect();
-    case.schedule.iter().all(|timed| read_timed(&write_timed(timed), &hosts, &case.scenario).is_ok())
+    case.schedule.iter().map(write_timed).all(|row| {
+        // Reading a file is lenient about faults that need more nodes, but a new file must not have any.
+        let fits = serde_yaml::to_string(&row.fault).is_ok_and(|fault| case.scenario.fault(&fault, "fault").is_ok());
+        fits && read_timed(&row, &hosts, &case.scenario).is_ok()
+    })
 }
 
 /// What a row's names are checked against.
@@ -533,7 +537,7 @@ fn clip_name(name: &str) -> String {
 fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Checked<Timed> {
     let reader = Reader { hosts, scenario, number: row.number };
     let fault = serde_yaml::to_string(&row.fault).map_err(|e| clipped(&e.to_string()))?;
-    let fault = scenario.fault(&fault, &format!("fault {}", row.number)).map_err(|e| clipped(&e.to_string()))?;
+    let fault = scenario.stored_fault(&fault, &format!("fault {}", row.number)).map_err(|e| clipped(&e.to_string()))?;
     Ok(Timed {
         number: row.number,
         at: row.at.0,

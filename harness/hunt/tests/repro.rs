@@ -84,6 +84,16 @@ fn what_is_drawn_is_read_again_as_it_was() {
 }
 
 #[test]
+fn a_repro_of_the_first_release_gets_todays_names() {
+    let scenario = "target: {kind: primary-backup, nodes: 2}\nworkload: set\nfaults: [{at: 1s, lasts: 1s, crash: one}]";
+    let case = Case::of(&Scenario::parse(scenario, "old", &[], &plugs()).unwrap());
+    let old = repro(case.clone()).to_yaml().replace("violates: linearizable", "violates: set");
+    assert!(old.contains("crash: one"), "{old}");
+    let read = Repro::parse(old.replace("crash: one", "crash: minority").as_bytes(), "file", &plugs()).unwrap();
+    assert_eq!((read.property.name(), read.case.schedule), ("set-replicas", case.schedule));
+}
+
+#[test]
 fn draws_stay_within_the_scenario_and_differ() {
     for scenario in scenarios() {
         let cases: Vec<Case> = (0..100).map(|seed| draw(&scenario, &Extras::default(), Seed(seed))).collect();
