@@ -1,14 +1,14 @@
 //! The reference of targets and workloads is what they declare, that of commands what they say of themselves.
 
+mod releases;
+
 use std::path::Path;
 use std::process::Command;
 
 use duress_plug::{Plugs, docs};
 
-#[test]
-fn the_reference_is_what_the_plugs_declare() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference.md");
-    let written = std::fs::read_to_string(&file).unwrap();
+/// Calls `then` with the plugins of the binary.
+fn with_plugs<T>(then: impl FnOnce(&Plugs<'_>) -> T) -> T {
     let others = duress_locks::KITS
         .iter()
         .chain(duress_elections::KITS)
@@ -22,8 +22,14 @@ fn the_reference_is_what_the_plugs_declare() {
     let targets: Vec<_> = duress_kv::kit::TARGETS.iter().copied().chain(others).collect();
     let own = duress_suspicions::WORKLOADS.iter().map(|workload| *workload as &dyn duress_plug::Workload);
     let workloads: Vec<_> = duress_workloads::plugs().iter().copied().chain(own).collect();
-    let plugs = Plugs { targets: &targets, workloads: &workloads, judges: duress_checkers::plugs() };
-    let fresh = docs::filled(&written, "plugs", &docs::reference(&plugs)).expect("the marks of the generated part");
+    then(&Plugs { targets: &targets, workloads: &workloads, judges: duress_checkers::plugs() })
+}
+
+#[test]
+fn the_reference_is_what_the_plugs_declare() {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference.md");
+    let written = std::fs::read_to_string(&file).unwrap();
+    let fresh = docs::filled(&written, "plugs", &with_plugs(docs::reference)).expect("the marks of the generated part");
     let fresh = docs::filled(&fresh, "scenario", &duress_scenario::reference()).expect("the marks of the other part");
     is_fresh(&file, &written, fresh);
 }
