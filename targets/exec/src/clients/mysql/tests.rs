@@ -13,14 +13,19 @@ const LOGIN: &str = "user=root database=test";
 const GALERA: &str = "/usr/lib/galera/libgalera_smm.so";
 const UPSERT: &str = "ON DUPLICATE KEY UPDATE v = VALUES(v)";
 
+/// A starting server deletes the temporary tables that it finds, so each server needs its own directory for them.
+fn tmpdir(folder: &Path) -> String {
+    format!("--tmpdir={}", folder.display())
+}
+
 /// Starts a Galera cluster of one node.
 fn server(folder: &Path) -> Server {
     let data = format!("--datadir={}/db", folder.display());
     let made = Command::new("mariadb-install-db")
-        .args(["--no-defaults", "--auth-root-authentication-method=normal", "--user=root", &data])
+        .args(["--no-defaults", "--auth-root-authentication-method=normal", "--user=root", &data, &tmpdir(folder)])
         .output()
         .unwrap();
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stdout));
+    assert!(made.status.success(), "{made:?}");
     Server::start(|port| {
         let group = free_address();
         let mut command = Command::new("mariadbd");
@@ -32,6 +37,7 @@ fn server(folder: &Path) -> Server {
             "--innodb-flush-log-at-trx-commit=0",
             "--character-set-server=utf8mb4",
             &data,
+            &tmpdir(folder),
         ]);
         command.arg(format!("--port={port}")).arg(format!("--socket={}/socket", folder.display()));
         command.args([
@@ -81,6 +87,7 @@ fn a_real_mysql_is_read_correctly() {
     let mysqld = || {
         let mut command = Command::new(&program);
         command.args(["--no-defaults", "--user=root"]).arg(format!("--datadir={}/db", folder.path().display()));
+        command.arg(tmpdir(folder.path()));
         command
     };
     let made = mysqld().arg("--initialize-insecure").output().unwrap();
