@@ -1,4 +1,4 @@
-//! A bounded YAML reader that keeps line numbers, for etcd and Patroni.
+//! A YAML tree that keeps line numbers, for etcd and Patroni.
 //!
 //! Both products use YAML 1.1 libraries: `yes` and `off` are booleans, `010` is octal, `<<` merges mappings, and the
 //! last of two equal keys wins.
@@ -6,26 +6,19 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use saphyr_parser::{Event, Parser, ScalarStyle};
+use duress_yaml::{Event, EventError, Limits, ScalarStyle};
 
 use crate::Impact::Rejected;
 use crate::source::Source;
 use crate::{Analysis, Error};
 
-/// The limit on nesting, with aliases expanded.
-const MAX_DEPTH: usize = 64;
-/// The limit on the size of a document with aliases expanded, as counted by [`Node::size`].
-const MAX_SIZE: usize = 2 << 20;
+const LIMITS: Limits = Limits { values: 250_000, text_mib: 2 };
 
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) value: Value,
     /// The line on which the node starts, from 1.
     pub(crate) line: usize,
-    /// The bytes of text in this node and below it, plus a constant for each node.
-    size: usize,
-    /// The levels of nesting below this node.
-    depth: usize,
 }
 
 #[derive(Debug)]
@@ -140,16 +133,14 @@ struct Open {
 
 /// Parses the first document of `text`.
 pub(crate) fn parse(text: &str) -> Result<Document, ParseError> {
-    let too_deep = |line| ParseError::Limit(line, format!("the YAML is nested deeper than {MAX_DEPTH} levels"));
     let mut stack: Vec<Open> = Vec::new();
     let mut anchors: HashMap<usize, Rc<Node>> = HashMap::new();
     let mut root = None;
     let mut next_document = None;
-    let mut size = 0;
-    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
-        let (event, span) = event.map_err(|error| match error.info().contains("recursion limit") {
-            true => too_deep(error.marker().line()),
-            false => ParseError::Syntax(error.marker().line(), error.info().into()),
+    for event in duress_yaml::events(text, LIMITS) {
+        let (event, span) = event.map_err(|error| match error {
+            EventError::Syntax(span, message) => ParseError::Syntax(span.start.line(), message),
+            EventError::Limit(span, exceeded) => ParseError::Limit(span.start.line(), exceeded.to_string()),
         })?;
         let line = span.start.line();
         let (node, anchor) = match event {
@@ -158,9 +149,6 @@ pub(crate) fn parse(text: &str) -> Result<Document, ParseError> {
                 break;
             }
             Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
-                if stack.len() == MAX_DEPTH {
-                    return Err(too_deep(line));
-                }
                 stack.push(Open { line, anchor, children: Vec::new() });
                 continue;
             }
@@ -171,24 +159,14 @@ pub(crate) fn parse(text: &str) -> Result<Document, ParseError> {
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let plain = tag.map_or(style == ScalarStyle::Plain, |tag| tag.suffix != "str");
-                let node = scalar(text.into_owned(), plain, line);
-                size += node.size;
-                (Rc::new(node), anchor)
+                (Rc::new(scalar(text.into_owned(), plain, line)), anchor)
             }
             Event::Alias(anchor) => {
-                let recursive = || ParseError::Limit(line, "a YAML alias refers to a node that contains it".into());
-                let node = anchors.get(&anchor).ok_or_else(recursive)?;
-                size += node.size;
+                let Some(node) = anchors.get(&anchor) else { continue };
                 (node.clone(), 0)
             }
             _ => continue,
         };
-        if node.depth > MAX_DEPTH {
-            return Err(too_deep(line));
-        }
-        if size > MAX_SIZE {
-            return Err(ParseError::Limit(line, format!("the YAML expands to more than {} MiB", MAX_SIZE >> 20)));
-        }
         if anchor != 0 {
             anchors.insert(anchor, node.clone());
         }
@@ -200,19 +178,13 @@ pub(crate) fn parse(text: &str) -> Result<Document, ParseError> {
     Ok(Document { root: root.unwrap_or_else(|| Rc::new(scalar(String::new(), true, 1))), next_document })
 }
 
-/// The size that a node has in addition to its text.
-const NODE_SIZE: usize = 8;
-
 fn scalar(text: String, plain: bool, line: usize) -> Node {
-    let size = NODE_SIZE + text.len();
-    Node { value: if plain { Value::Plain(text) } else { Value::Quoted(text) }, line, size, depth: 0 }
+    Node { value: if plain { Value::Plain(text) } else { Value::Quoted(text) }, line }
 }
 
 fn close(Open { line, children, .. }: Open, mapping: bool) -> Result<Node, ParseError> {
-    let size = NODE_SIZE + children.iter().map(|child| child.size).sum::<usize>();
-    let depth = 1 + children.iter().map(|child| child.depth).max().unwrap_or(0);
     let value = if mapping { Value::Mapping(entries(&children)?) } else { Value::Sequence(children) };
-    Ok(Node { value, line, size, depth })
+    Ok(Node { value, line })
 }
 
 /// Builds a mapping's entries from alternating keys and values.

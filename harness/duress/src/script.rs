@@ -158,7 +158,7 @@ impl Script {
             Scenario::parse_bytes(head.as_bytes(), file, &[], &plugs::all()).map_err(|e| ScriptError(e.to_string()))?;
         scenario.seed.get_or_insert(1);
         // What is expected can't allow for the faults that a run draws when it is told of none.
-        if serde_yaml::from_str::<serde_yaml::Value>(&head).is_ok_and(|head| head.get("faults").is_none()) {
+        if duress_yaml::from_str::<serde_yaml::Value>(&head).is_ok_and(|head| head.get("faults").is_none()) {
             scenario.faults = Faults::None;
         }
         let mut script = Script { scenario, lines: Vec::new(), broken: Vec::new() };

@@ -17,10 +17,8 @@ use smol_str::SmolStr;
 use thiserror::Error;
 
 use crate::{Case, Gap, Property, Selection};
-use counted::Counted;
 use numbers::NumbersRow;
 
-mod counted;
 mod numbers;
 
 /// A finding that can be repeated.
@@ -269,13 +267,7 @@ impl Repro {
                 return Err(format!("longer than {} KiB, so it is no repro file", MAX_FILE >> 10));
             }
             let text = std::str::from_utf8(bytes).map_err(|e| format!("this is not UTF-8 text: {e}"))?;
-            if let Some((line, column)) = duress_scenario::nested_too_deep(text) {
-                return Err(format!(
-                    "line {line} column {column} is nested too deep or no YAML, so this is no repro file"
-                ));
-            }
-            serde_yaml::from_str::<Counted>(text).map_err(|e| clipped(&e.to_string()))?;
-            let file: File = serde_yaml::from_str(text).map_err(|e| clipped(&e.to_string()))?;
+            let file: File = duress_yaml::from_str(text).map_err(|e| clipped(&e.to_string()))?;
             file.check(plugs)
         };
         read().map_err(|problem: String| ReproError { file: file.into(), problem })

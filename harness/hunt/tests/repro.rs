@@ -192,7 +192,9 @@ fn rubbish_is_refused_without_a_panic() {
     }
     let deep = "[".repeat(100_000);
     // Before a parser of YAML has had it for long.
-    assert!(Repro::parse(deep.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested too deep"));
+    assert!(Repro::parse(deep.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested deeper than 64"));
     let hidden = "[\"]\",".repeat(30_000);
-    assert!(Repro::parse(hidden.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested too deep"));
+    assert!(
+        Repro::parse(hidden.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested deeper than 64")
+    );
 }

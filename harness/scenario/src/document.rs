@@ -7,30 +7,13 @@
 
 use std::sync::Arc;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, Span};
+use duress_yaml::{Event, EventError, Exceeded, Limits, MAX_DEPTH, ScalarStyle, Span};
 
 use crate::error::{Place, Problem, shown};
 
 /// No scenario file may be longer, in bytes.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
-/// Maps and lists may not be nested deeper.
-pub(crate) const MAX_DEPTH: usize = 64;
-/// A document may not have more values.
-const MAX_VALUES: usize = 20_000;
-
-/// So few brackets keep no parser busy.
-const MAX_BRACKETS: usize = 1_000;
-
-/// The line and column, from 1, at which a YAML text with many `{` and `[` is nested too deep, or is no YAML any more, so
-/// that it can't be told.
-///
-/// The parser behind `serde_yaml` needs time with the square of that depth before it says a word, so a text that isn't
-/// trusted is read by ours first, which gives up at 256 levels. Counting wouldn't do: brackets may stand in quoted texts.
-pub fn nested_too_deep(text: &str) -> Option<(usize, usize)> {
-    text.matches(['{', '[']).nth(MAX_BRACKETS)?;
-    let error = Parser::new_from_str(text).find_map(Result::err)?;
-    Some((error.marker().line(), error.marker().col() + 1))
-}
+const LIMITS: Limits = Limits { values: 20_000, text_mib: 1 };
 
 /// A value and where it stands.
 #[derive(Clone, Debug)]
@@ -104,21 +87,24 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
         let whole = option.map_or(Place::Whole, |option| Place::Option(option.clone()));
         return Err(Problem::new(&whole, format!("the scenario has {size} bytes; at most {MAX_BYTES} are allowed")));
     }
-    let mut parser = Parser::new_from_str(text);
     let mut open: Vec<Open> = Vec::new();
     let mut root: Option<Located> = None;
-    let mut values = 0;
-    while let Some(event) = parser.next_event() {
-        let (event, span) = event.map_err(|error| {
-            let (message, suggestion) = explain(error.info());
-            Problem::new(&place_of(Span::empty(*error.marker())), message).suggest(suggestion)
+    for event in duress_yaml::events(text, LIMITS) {
+        let (event, span) = event.map_err(|error| match error {
+            EventError::Syntax(span, info) => {
+                let (message, suggestion) = explain(&info);
+                Problem::new(&place_of(span), message).suggest(suggestion)
+            }
+            EventError::Limit(span, Exceeded::Size(_)) => {
+                Problem::new(&place_of(span), format!("the scenario has more than {} values", LIMITS.values))
+            }
+            EventError::Limit(span, _) => {
+                Problem::new(&place_of(span), format!("lists and maps are nested deeper than {MAX_DEPTH}"))
+                    .suggest("a scenario needs no more than six levels")
+            }
         })?;
         let place = place_of(span);
         let refuse = |what: &str| Problem::new(&place, format!("{what} can't be used in a scenario"));
-        values += 1;
-        if values > MAX_VALUES {
-            return Err(Problem::new(&place, format!("the scenario has more than {MAX_VALUES} values")));
-        }
         let done = match event {
             Event::DocumentStart(_) if root.is_some() => return Err(refuse("a second document")),
             Event::Alias(_) => return Err(refuse("aliases (`*name`)").suggest("write the value out")),
@@ -135,9 +121,6 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
                 Some(Located { place, value: Value::Scalar { text: text.into_owned(), plain } })
             }
             Event::SequenceStart(..) | Event::MappingStart(..) => {
-                if open.len() >= MAX_DEPTH {
-                    return Err(Problem::new(&place, format!("lists and maps are nested deeper than {MAX_DEPTH}")));
-                }
                 let kind = match event {
                     Event::SequenceStart(..) => Kind::List(Vec::new()),
                     _ => Kind::Map { entries: Vec::new(), key: None },
@@ -168,12 +151,6 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
 /// What the YAML parser complains of, for people, and what to look for.
 fn explain(info: &str) -> (String, &'static str) {
     let has = |part: &str| info.contains(part);
-    if has("recursion limit") {
-        return (
-            format!("lists and maps are nested deeper than {MAX_DEPTH}"),
-            "a scenario needs no more than six levels",
-        );
-    }
     let (message, suggestion) = if has("simple key expect") {
         ("a key without its `:`", "is the file cut off here, or the `:` missing?")
     } else if has("quoted scalar") && has("end of stream") {

@@ -41,8 +41,8 @@ mod workload;
 mod yaml;
 
 pub use checker::Checker;
-pub use document::nested_too_deep;
 pub use duress_plug::duration::format as format_duration;
+pub use duress_yaml::nested_too_deep;
 pub use error::Error;
 pub use faults::{Faults, fault_to_yaml};
 pub use heal::Heal;

@@ -51,7 +51,7 @@ fn unreadable_configurations_are_errors_with_a_location() {
         (Product::PostgreSql, "fsync = on\n\0\0", "main:2", "NUL byte"),
         (Product::Etcd, &format!("name: {}", "[".repeat(100_000)), "main:1", "deeper than 64"),
         (Product::Patroni, &indented, "main:65", "deeper than 64"),
-        (Product::Patroni, &format!("k0: &k0 x\n{aliases}"), "", "expands to more than"),
+        (Product::Patroni, &format!("k0: &k0 x\n{aliases}"), "", "aliases expanded"),
         (Product::Patroni, "a: &a [*a]", "main:1", "contains it"),
     ] {
         let error = Files::new("main", text).analyze(product).unwrap_err();

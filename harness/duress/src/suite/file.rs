@@ -104,10 +104,7 @@ struct RawEntry {
 pub(super) fn read(file: &Path) -> Result<Suite, Failure> {
     let bytes = options::read(file)?;
     let wrong = |what: String| Failure::Usage(format!("{}: {what}", file.display()));
-    if let Some((line, column)) = duress_scenario::nested_too_deep(&String::from_utf8_lossy(&bytes)) {
-        return Err(wrong(format!("line {line} column {column} is nested too deep or no YAML, so this is no suite")));
-    }
-    let raw: RawSuite = serde_yaml::from_slice(&bytes).map_err(|e| wrong(e.to_string()))?;
+    let raw: RawSuite = duress_yaml::from_slice(&bytes).map_err(|e| wrong(e.to_string()))?;
     if raw.runs.is_empty() || raw.runs.len() > MOST {
         return Err(wrong(format!("`runs` must have from 1 to {MOST} entries")));
     }

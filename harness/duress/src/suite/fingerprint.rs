@@ -44,10 +44,10 @@ impl Fingerprinter {
         // Built-in targets read no files.
         if assemble::can_be_simulated(scenario).is_err() {
             let original = String::from_utf8(options::read(file).ok()?).ok()?;
-            let texts = [&resolved, &original].into_iter().filter_map(|yaml| serde_yaml::from_str(yaml).ok());
+            let texts = [&resolved, &original].into_iter().filter_map(|yaml| duress_yaml::from_str(yaml).ok());
             let text = texts.map(|yaml| strings(&yaml)).chain(set.iter().cloned()).collect::<Vec<_>>().join("\n");
             let folder = absolute(file.parent()?);
-            let here = serde_yaml::from_str::<Value>(&resolved).ok()?["target"]["here"].as_str().map(PathBuf::from);
+            let here = duress_yaml::from_str::<Value>(&resolved).ok()?["target"]["here"].as_str().map(PathBuf::from);
             let text = text.replace("{here}", &here.unwrap_or_else(|| folder.clone()).to_string_lossy());
             for path in referenced_files(&text, &folder, &self.out)? {
                 inputs += &format!("\n{} {:?}", path.display(), self.hash(&path));

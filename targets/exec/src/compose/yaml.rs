@@ -1,21 +1,16 @@
-//! A bounded YAML tree in which every value knows its file and line.
+//! A YAML tree in which every value knows its file and line.
 //!
-//! Aliases are expanded and merge keys (`<<`) applied while reading. Depth, value count and text size are limited after
-//! expansion, so neither deep nesting nor an alias bomb can hang the reader.
+//! Aliases are expanded and merge keys (`<<`) applied while reading.
 
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::fmt;
 use std::rc::Rc;
 
+use duress_yaml::Limits;
 use serde::de::{self, DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
-/// Limits on one file, with its aliases expanded.
-const MAX_DEPTH: usize = 64;
-const MAX_VALUES: usize = 50_000;
-const MAX_TEXT_BYTES: usize = 2 << 20;
-/// A text with more `[` and `{` than this has its nesting checked before it is parsed.
-const MAX_UNCHECKED_BRACKETS: usize = 1_000;
+const LIMITS: Limits = Limits { values: 50_000, text_mib: 2 };
 
 /// An error message that starts with its location.
 pub(super) type Result<T> = std::result::Result<T, String>;
@@ -55,28 +50,17 @@ pub(super) enum Tag {
 /// Parses the documents of a file. `name` is used in messages.
 pub(super) fn parse(name: &str, text: &str) -> Result<Vec<Node>> {
     let text = text.trim_start_matches('\u{feff}');
-    // libyaml takes time quadratic in the depth of brackets; this parser gives up at 256 levels.
-    if text.matches(['[', '{']).nth(MAX_UNCHECKED_BRACKETS).is_some()
-        && let Some(error) = saphyr_parser::Parser::new_from_str(text).find_map(std::result::Result::err)
-    {
-        let reason = if error.info().contains("recursion") { &too_deep() } else { error.info() };
-        return Err(format!("{name}:{}: invalid YAML: {reason}", error.marker().line()));
-    }
     let source = Rc::new(Source { name: name.into(), text: text.into() });
-    read(&source, None).map_err(|error| match error.location() {
+    duress_yaml::check(text, LIMITS).and_then(|()| read(&source, None)).map_err(|error| match error.location() {
         Some(location) => format!("{name}:{}: invalid YAML: {}", location.line(), shorten(&error.to_string(), 300)),
         None => format!("{name}: invalid YAML: {error}"),
     })
 }
 
 fn read(source: &Rc<Source>, fail_at: Option<usize>) -> serde_yaml::Result<Vec<Node>> {
-    let state = State { source, fail_at, values: Cell::new(0), bytes: Cell::new(0) };
+    let state = State { source, fail_at, values: Cell::new(0) };
     let documents = serde_yaml::Deserializer::from_str(&source.text);
-    documents.map(|document| Reader { state: &state, depth: 0, ordinal: 0 }.deserialize(document)).collect()
-}
-
-fn too_deep() -> String {
-    format!("lists and maps are nested more than {MAX_DEPTH} levels deep")
+    documents.map(|document| Reader { state: &state, ordinal: 0 }.deserialize(document)).collect()
 }
 
 /// Makes the user's text safe for a message: at most `limit` characters, none of them a control character.
@@ -188,42 +172,29 @@ struct State<'a> {
     source: &'a Rc<Source>,
     fail_at: Option<usize>,
     values: Cell<usize>,
-    bytes: Cell<usize>,
 }
 
 #[derive(Clone, Copy)]
 struct Reader<'a> {
     state: &'a State<'a>,
-    depth: usize,
     ordinal: usize,
 }
 
 type Visited<E> = std::result::Result<Node, E>;
 
 impl Reader<'_> {
-    /// Checks the limits at the start of a value, and returns a null with its origin.
-    fn begin<E: de::Error>(self, bytes: usize) -> Visited<E> {
-        let total = self.state.bytes.get() + bytes;
-        self.state.bytes.set(total);
-        if self.state.fail_at == Some(self.ordinal) {
-            Err(E::custom("located"))
-        } else if self.depth > MAX_DEPTH {
-            Err(E::custom(too_deep()))
-        } else if self.ordinal > MAX_VALUES || total > MAX_TEXT_BYTES {
-            let limit = format!("{MAX_VALUES} values or {} MiB", MAX_TEXT_BYTES >> 20);
-            Err(E::custom(format!("the file has more than {limit} with its aliases expanded")))
-        } else {
-            Ok(Node { value: Value::Null, tag: None, source: self.state.source.clone(), ordinal: self.ordinal })
+    /// Returns a null with the origin of the value that starts here.
+    fn begin<E: de::Error>(self) -> Visited<E> {
+        match self.state.fail_at == Some(self.ordinal) {
+            true => Err(E::custom("located")),
+            false => {
+                Ok(Node { value: Value::Null, tag: None, source: self.state.source.clone(), ordinal: self.ordinal })
+            }
         }
     }
 
     fn scalar<E: de::Error>(self, value: impl ToString) -> Visited<E> {
-        let text = value.to_string();
-        Ok(self.begin(text.len())?.with_text(text))
-    }
-
-    fn child(self) -> Self {
-        Reader { depth: self.depth + 1, ..self }
+        Ok(self.begin()?.with_text(value.to_string()))
     }
 }
 
@@ -255,25 +226,25 @@ impl<'de> Visitor<'de> for Reader<'_> {
     visit_scalars!(visit_f64: f64, visit_str: &str);
 
     fn visit_unit<E: de::Error>(self) -> Visited<E> {
-        self.begin(0)
+        self.begin()
     }
 
     fn visit_none<E: de::Error>(self) -> Visited<E> {
-        self.begin(0)
+        self.begin()
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Visited<A::Error> {
-        let (node, mut items) = (self.begin(0)?, Vec::new());
-        while let Some(item) = access.next_element_seed(self.child())? {
+        let (node, mut items) = (self.begin()?, Vec::new());
+        while let Some(item) = access.next_element_seed(self)? {
             items.push(item);
         }
         Ok(node.with(Value::List(items)))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Visited<A::Error> {
-        let (node, mut entries) = (self.begin(0)?, Vec::new());
+        let (node, mut entries) = (self.begin()?, Vec::new());
         let (mut keys, mut merged) = (HashSet::new(), Vec::new());
-        while let Some((key, value)) = access.next_entry_seed(self.child(), self.child())? {
+        while let Some((key, value)) = access.next_entry_seed(self, self)? {
             let Value::Text(name) = key.value else { return Err(de::Error::custom("a key must be a string")) };
             if name == "<<" {
                 merged.extend(if let Value::List(maps) = value.value { maps } else { vec![value] });
@@ -300,6 +271,6 @@ impl<'de> Visitor<'de> for Reader<'_> {
             "override" => Tag::Override,
             _ => return Err(de::Error::custom(format!("unknown tag `!{name}`"))),
         };
-        Ok(Node { tag: Some(tag), ..content.newtype_variant_seed(self.child())? })
+        Ok(Node { tag: Some(tag), ..content.newtype_variant_seed(self)? })
     }
 }

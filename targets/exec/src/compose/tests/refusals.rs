@@ -90,11 +90,11 @@ fn a_bad_project_is_refused_with_its_line() {
 fn hostile_files_hit_a_limit() {
     let laughs: String = (1..30).map(|n| format!("x-{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(9))).collect();
     for (text, expected) in [
-        (format!("services: {}{}", "[".repeat(200_000), "]".repeat(200_000)), "nested more than 64 levels"),
-        (format!("services:\n  {}x", "- ".repeat(1_000)), "nested more than 64 levels"),
+        (format!("services: {}{}", "[".repeat(200_000), "]".repeat(200_000)), "nested deeper than 64 levels"),
+        (format!("services:\n  {}x", "- ".repeat(1_000)), "nested deeper than 64 levels"),
         (format!("x-a: &a {}\nservices: [{}]", "x".repeat(100_000), "*a,".repeat(1_000)), "aliases expanded"),
         (format!("x-0: &a0 x\n{laughs}"), "invalid YAML"),
-        ("services: &a {a: *a}".into(), "nested more than 64 levels"),
+        ("services: &a {a: *a}".into(), "nested deeper than 64 levels"),
         ("#".repeat(2 << 20), "larger than 1 MiB"),
         ("services: {a: {image: x, ports: [1], scale: 65535}}".into(), "at most 32"),
     ] {
