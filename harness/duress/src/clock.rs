@@ -204,7 +204,7 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
 
 /// Says something to whoever still listens: that nobody does must not keep a clock from its reset.
 fn say(line: &str) {
-    let _ = writeln!(std::io::stdout(), "{line}");
+    let _ = writeln!(std::io::stdout(), "{}", crate::out::escaped(line));
 }
 
 #[cfg(test)]

@@ -76,9 +76,9 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
         let worlds: Vec<&str> = played.iter().map(|played| played.world).collect();
         if args.json {
             failed += usize::from(!wrong.is_empty());
-            let runs: Vec<&Path> = played.iter().map(|played| played.directory.as_path()).collect();
+            let runs: Vec<_> = played.iter().map(|played| played.directory.to_string_lossy()).collect();
             results.push(json!({
-                "script": file,
+                "script": file.to_string_lossy(),
                 "as_expected": wrong.is_empty(),
                 "wrong": wrong,
                 "worlds": worlds,

@@ -12,6 +12,7 @@ use clap::Args;
 use duress_checkers::{Class, Verdict};
 use duress_fault::Kind;
 use duress_hunt::{Case, Extras, Found, Hunted, Options, Progress, Property, Repro, Shrunk, Size, statistics, story};
+use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 use duress_sim::{Chance, SimRun, Situation};
 use serde_json::json;
@@ -156,7 +157,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
         respected.into_iter().for_each(say);
         say(words(&hunted, verdict));
         if let Some(file) = undecided {
-            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), file.display()));
+            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), shell_path(&file)));
         }
         if !args.reports.no_report {
             say(format!("\nthe whole story: {}", directory.report().display()));
@@ -381,7 +382,7 @@ impl Kept {
             "shrunk_completely": complete,
             "shrunk_in_s": took.as_secs_f64(),
             "trace_hash": format!("{:016x}", run.trace_hash),
-            "repro": self.path,
+            "repro": self.path.to_string_lossy(),
         })
     }
 }

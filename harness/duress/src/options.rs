@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_hunt::Repro;
+use duress_report::text::{shell_path, shell_word};
 use duress_scenario::{Faults, Options, Scenario};
 
 use crate::args::{RunArgs, ScenarioArgs};
@@ -39,8 +40,9 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
             parsed.map_err(|error| {
                 if Repro::parse(&bytes, &name, &plugs::all()).is_ok() {
                     return Failure::Usage(format!(
-                        "{name} is a finding, not a scenario: repeat it with `{} replay {name}`",
-                        program::name()
+                        "{name} is a finding, not a scenario: repeat it with `{} replay {}`",
+                        program::name(),
+                        shell_path(file)
                     ));
                 }
                 usage(error)
@@ -141,7 +143,7 @@ pub(crate) fn again(scenario: &Scenario, args: &RunArgs) -> String {
     let run = args;
     let RunArgs { asked: args, time, .. } = args;
     let mut words = vec![format!("{} run", crate::program::name())];
-    words.extend(args.scenario.as_ref().map(|file| quote(&file.display().to_string())));
+    words.extend(args.scenario.as_ref().map(|file| shell_path(file)));
     let faults = args.faults.as_ref().map(|kinds| kinds.join(","));
     let checkers = args.checkers.as_ref().map(|names| names.join(","));
     let world = Some(run.world.clone()).filter(|world| *world != crate::backends::default());
@@ -157,20 +159,10 @@ pub(crate) fn again(scenario: &Scenario, args: &RunArgs) -> String {
         ("--rate", &args.rate),
         ("--world", &world),
     ] {
-        words.extend(value.as_ref().map(|value| format!("{flag} {}", quote(value))));
+        words.extend(value.as_ref().map(|value| format!("{flag} {}", shell_word(value))));
     }
-    words.extend(args.set.iter().map(|assignment| format!("--set {}", quote(assignment))));
+    words.extend(args.set.iter().map(|assignment| format!("--set {}", shell_word(assignment))));
     words.extend(run.pcap.then(|| "--pcap".to_string()));
     words.push(format!("--seed {}", scenario.seed.unwrap_or_default()));
     words.join(" ")
-}
-
-/// A word as a shell wants it.
-fn quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./,=:+%@".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_string()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
-    }
 }

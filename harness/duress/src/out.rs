@@ -14,6 +14,7 @@ use duress_checkers::{Class, Verdict};
 use duress_history::formats::Loss;
 use duress_report::ci::word;
 use duress_report::terminal::{self, Options};
+use duress_report::text::{printable, without_log_commands};
 use duress_scenario::Scenario;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -60,9 +61,15 @@ pub(crate) fn colour(colour: bool) {
     let _ = OPTIONS.set(Options { colour, ..Options::of_stdout() });
 }
 
-/// Says something on standard output, if anybody can still hear it.
+/// Prints to standard output, wrapped to the terminal's width. Control characters and CI log commands are escaped.
 pub(crate) fn say(words: Arguments<'_>) {
-    write(terminal::fold(&words.to_string(), options()).as_bytes());
+    let wrapped = terminal::fold(&printable(&words.to_string(), options().colour), options());
+    write(without_log_commands(&wrapped).as_bytes());
+}
+
+/// Escapes control characters and CI log commands.
+pub(crate) fn escaped(text: &str) -> String {
+    without_log_commands(&printable(text, false))
 }
 
 /// Writes to standard output as it is.
@@ -73,9 +80,18 @@ pub(crate) fn write(bytes: &[u8]) {
     }
 }
 
-/// Says something on standard error, if that is still there.
+/// Prints a line to standard error. Control characters and CI log commands are escaped.
 pub(crate) fn tell(words: Arguments<'_>) {
-    let _ = writeln!(io::stderr(), "{words}");
+    // `options()` would fix the options before `--color` is applied.
+    let colour = OPTIONS.get().is_some_and(|options| options.colour);
+    let line = without_log_commands(&printable(&words.to_string(), colour));
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
+/// Prints one of our own GitHub workflow commands. GitHub reads both streams, and JSON needs standard output for itself.
+pub(crate) fn annotate(command: &str, json: bool) {
+    let line = printable(command, false) + "\n";
+    if json { drop(io::stderr().write_all(line.as_bytes())) } else { write(line.as_bytes()) }
 }
 
 /// Everything is kept in this directory, whatever becomes of standard output.
@@ -117,7 +133,7 @@ const SCHEMA: u32 = 1;
 /// Says what came of a command as one JSON object, with what made it: the version and commit of this
 /// program and, where there is one, the scenario's name and seed. Whatever has a verdict has an outcome, too.
 pub(crate) fn json(command: &str, scenario: Option<&Scenario>, result: Value) {
-    write(format!("{:#}\n", object(command, scenario, result)).as_bytes());
+    write(escaped(&format!("{:#}\n", object(command, scenario, result))).as_bytes());
 }
 
 /// That object.

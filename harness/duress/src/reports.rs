@@ -12,6 +12,7 @@ use duress_history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_plug::{Facts, Usual, Value};
 use duress_report::ci::{self, Promise, Told};
 use duress_report::html::Page;
+use duress_report::text::shell_path;
 use duress_report::{logs, perfetto, terminal};
 use duress_scenario::{Faults, Scenario};
 
@@ -30,8 +31,7 @@ pub(crate) fn publish(args: &ReportArgs, told: &[Told], json: bool) -> bool {
     let mut written = outputs::publish(args, told);
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
         for line in ci::annotations(told) {
-            // Both streams are read for such lines; standard output may belong to a program.
-            if json { eprintln!("{line}") } else { println!("{line}") }
+            out::annotate(&line, json);
         }
         if let Some(summary) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
             let summary = Path::new(&summary);
@@ -170,7 +170,7 @@ fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Option<St
     let proves_little = caveat.map(|caveat| {
         format!(
             "One run proves little here: {caveat}. `{name} hunt {}` tries thousands, and `{name} model {}` every state of a tiny cluster.",
-            directory.scenario().display(),
+            shell_path(&directory.scenario()),
             asked_of_model(scenario)
         )
     });
@@ -242,13 +242,13 @@ pub(crate) fn render_page(
     let Some(run) = judged.run() else { return String::new() };
     let reports = &judged.results.reports;
     let facts = scenario.target.facts();
-    let stored = directory.scenario().display().to_string();
+    let stored = shell_path(&directory.scenario());
     let mut commands = vec![("asks for the same", again)];
     let name = program::name();
     if judged.results.verdict == Verdict::Invalid && assemble::can_be_simulated(scenario).is_ok() {
         commands.push(("looks for it in the simulator, and makes it small", format!("{name} hunt {stored}")));
     }
-    commands.push(("judges it again", format!("{name} check {}", directory.path().display())));
+    commands.push(("judges it again", format!("{name} check {}", shell_path(directory.path()))));
     let (from, to) = window(&run, reports);
     let began = run.header.as_ref().map_or(0, |header| header.started_unix_ms);
     let tails = node_logs::tails(directory);

@@ -13,6 +13,7 @@ use duress_backend::{Backend, Family, HostSpec, Inside};
 use duress_checkers::{Class, Verdict};
 use duress_fault::Kind;
 use duress_report::ci::Promise;
+use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 use duress_seed::Seed;
 
@@ -261,7 +262,7 @@ impl Stops {
                 return;
             }
             if seen.judging.load(Ordering::SeqCst) {
-                let directory = directory.display();
+                let directory = shell_path(&directory);
                 let said = format!("interrupted while it was judged; `duress check {directory}` does that again");
                 out::failure(&Failure::Interrupted(said));
                 std::process::exit(exit::UNKNOWN.into());

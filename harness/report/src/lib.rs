@@ -13,4 +13,5 @@ pub mod html;
 pub mod logs;
 pub mod perfetto;
 pub mod terminal;
+pub mod text;
 pub mod timeline;

@@ -7,6 +7,7 @@ use duress_checkers::{Class, Report, Results, Run, Table, Verdict};
 use duress_hunt::{Growth, Hunted, statistics, story};
 use duress_report::ci::{Promise, Told};
 use duress_report::html::{Curve, Finding, Page};
+use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 use duress_sim::Situation;
 
@@ -29,7 +30,6 @@ impl Outcome<'_> {
     /// Writes the page: each finding with its story and messages, the first one's run, and what was tested.
     pub(super) fn page(&self, directory: &RunDir) {
         let Outcome { scenario, hunted, kept, .. } = self;
-        let stored = directory.scenario().display().to_string();
         let facts = scenario.target.facts();
         // The first finding's run is what the timeline shows.
         let run = kept.first().and_then(|first| Run::new(&first.shrunk.run.events, false).ok());
@@ -52,7 +52,7 @@ impl Outcome<'_> {
                 .into_iter()
                 .filter(|one| !one.is_empty())
                 .collect(),
-            commands: vec![("hunts again", self.again(&stored))],
+            commands: vec![("hunts again", self.again(&directory.scenario()))],
             findings: kept.iter().map(|one| one.finding(hunted.runs)).collect(),
             curves: curves(hunted),
             results: Some(&results),
@@ -64,9 +64,9 @@ impl Outcome<'_> {
         reports::keep(&page, directory);
     }
 
-    fn again(&self, file: &str) -> String {
+    fn again(&self, file: &Path) -> String {
         let seed = self.scenario.seed.unwrap_or_default();
-        format!("{} hunt {file} --seed {seed} --seeds {}", program::name(), self.hunted.runs)
+        format!("{} hunt {} --seed {seed} --seeds {}", program::name(), shell_path(file), self.hunted.runs)
     }
 
     /// What was tested, as a table.
@@ -108,7 +108,7 @@ impl Outcome<'_> {
             words: promises[0].summary.clone(),
             promises,
             story: first.map(Kept::story).unwrap_or_default(),
-            replay: first.map_or_else(|| self.again(&file.display().to_string()), Kept::replay),
+            replay: first.map_or_else(|| self.again(file), Kept::replay),
             attachments: files.chain(page.is_file().then(|| page.display().to_string())).collect(),
             seconds: hunted.elapsed.as_secs_f64(),
         }
@@ -134,7 +134,7 @@ impl Kept {
 
     /// The command that repeats it.
     pub(crate) fn replay(&self) -> String {
-        format!("{} replay {}", program::name(), self.path.display())
+        format!("{} replay {}", program::name(), shell_path(&self.path))
     }
 
     pub(crate) fn finding(&self, runs: u64) -> Finding {

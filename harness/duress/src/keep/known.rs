@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use duress_checkers::Results;
 use duress_history::{Host, Op};
 use duress_local::{Identity, Life};
+use duress_report::text::shell_word;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -126,8 +127,9 @@ impl Kept {
             (Some(kept), _) if kept.is_up() => Ok(kept),
             (Some(kept), _) => Err(Failure::Usage(format!("{} is not up any more: {}", kept.name, kept.fate()))),
             (None, Some(name)) => Err(Failure::Usage(format!(
-                "there is no cluster {name}; `{} up --name {name}` makes one",
-                program::name()
+                "there is no cluster {name}; `{} up --name {}` makes one",
+                program::name(),
+                shell_word(&name)
             ))),
             (None, None) => Err(Failure::Usage(format!("no cluster is up; `{} up -d` starts one", program::name()))),
         }

@@ -59,7 +59,7 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
         args.form.tell("status", object, || {
             if args.watch {
                 // Home, and what is below goes.
-                print!("\x1b[H\x1b[J");
+                crate::out::write(b"\x1b[H\x1b[J");
             }
             print!("{}", told(&kept.name, &look, violated, rate, args.form.is_wide()));
         })?;

@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use duress_checkers::{Class, Coverage, Report, Results, Verdict, log_patterns};
 use duress_local::Identity;
 use duress_report::terminal;
+use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
 use serde_json::json;
 use tabled::builder::Builder;
@@ -220,7 +221,7 @@ fn keep(directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<E
 
 /// The command that makes a scenario of what was done.
 fn record(directory: &RunDir) -> String {
-    format!("{} record {}", program::name(), directory.path().display())
+    format!("{} record {}", program::name(), shell_path(directory.path()))
 }
 
 /// The exit code of a cluster's shutdown. It is that of the verdict, except that a cluster may be taken down with too

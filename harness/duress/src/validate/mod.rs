@@ -25,6 +25,7 @@ use duress_hunt::{Progress, statistics};
 use duress_plug::Rule;
 use duress_report::ci::{Promise, Told};
 use duress_report::html::Page;
+use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 use serde_json::{Value, json};
 
@@ -235,7 +236,7 @@ fn finish(
     result["verdict"] = json!(came.verdict());
     result["came"] = came.word().into();
     result["summary"] = words.into();
-    result["report"] = json!(report);
+    result["report"] = json!(report.as_ref().map(|path| path.to_string_lossy()));
     if args.asked.json {
         out::json("validate", Some(scenario), result);
     } else {
@@ -321,7 +322,7 @@ fn page<'a>(
         facts: rules.iter().map(rule).chain(kept).collect(),
         commands: vec![(
             "looks longer",
-            format!("{} hunt {} --time 10m", program::name(), directory.scenario().display()),
+            format!("{} hunt {} --time 10m", program::name(), shell_path(&directory.scenario())),
         )],
         scenario: scenario.to_yaml(),
         ..Page::default()

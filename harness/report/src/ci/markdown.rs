@@ -5,6 +5,7 @@ use std::fmt::Write;
 use duress_checkers::Verdict;
 
 use super::{Told, word};
+use crate::text::markdown as escaped;
 
 /// GitHub takes summaries of up to 1 MiB.
 const LONGEST: usize = 1_000_000;
@@ -23,9 +24,9 @@ pub fn markdown(all: &[Told]) -> String {
                 text,
                 "| {} | {} | {} | {} |",
                 sign(told),
-                Plain(&told.name),
+                escaped(&told.name),
                 word(told.class()),
-                Plain(&told.words)
+                escaped(&told.words)
             );
         }
         text.push('\n');
@@ -54,9 +55,9 @@ fn sign(told: &Told) -> &'static str {
 
 fn one(told: &Told) -> String {
     let mut text =
-        format!("### {} {}: {}\n\n{}\n\n", sign(told), Plain(&told.name), word(told.class()), Plain(&told.words));
+        format!("### {} {}: {}\n\n{}\n\n", sign(told), escaped(&told.name), word(told.class()), escaped(&told.words));
     for point in &told.story {
-        let _ = writeln!(text, "{}", Plain(point));
+        let _ = writeln!(text, "{}", escaped(point));
     }
     if !told.story.is_empty() {
         text.push('\n');
@@ -67,29 +68,10 @@ fn one(told: &Told) -> String {
     }
     text.push_str("| promise | | |\n|---|---|---|\n");
     for promise in &told.promises {
-        let _ = writeln!(text, "| {} | {} | {} |", Plain(&promise.name), promise.verdict, Plain(&promise.summary));
+        let _ = writeln!(text, "| {} | {} | {} |", escaped(&promise.name), promise.verdict, escaped(&promise.summary));
     }
     text.push('\n');
     text
-}
-
-/// Text that Markdown leaves as it is, in a line.
-struct Plain<'a>(&'a str);
-
-impl std::fmt::Display for Plain<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for c in self.0.chars() {
-            match c {
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '&' => f.write_str("&amp;")?,
-                '|' | '*' | '_' | '`' | '[' | ']' | '#' | '\\' | '~' => write!(f, "\\{c}")?,
-                c if c.is_control() => f.write_str(" ")?,
-                c => f.write_char(c)?,
-            }
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]
