@@ -41,6 +41,11 @@ impl Deadline {
         self.at.is_some_and(|at| Instant::now() >= at)
     }
 
+    /// A deadline that is later by `time`.
+    pub(crate) fn extended(self, time: Duration) -> Deadline {
+        Deadline { at: self.at.and_then(|at| at.checked_add(time)) }
+    }
+
     /// When half of what is left is over.
     pub(crate) fn halfway(self) -> Deadline {
         Deadline::after(self.remaining() / 2)

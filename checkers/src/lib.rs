@@ -30,6 +30,7 @@ pub mod log_patterns;
 pub mod maelstrom;
 pub mod models;
 pub mod mutex;
+mod nil_reads;
 pub mod node_ends;
 mod orders;
 mod read_back;
@@ -77,6 +78,11 @@ pub fn all() -> impl Iterator<Item = &'static dyn Judge> {
 /// The judge of a name.
 pub fn named(name: &str) -> Option<&'static dyn Judge> {
     all().find(|judge| judge.name() == name)
+}
+
+/// Whether the checker of this name obeys [`Settings::certify`]. A plugin's checker is assumed to.
+pub fn certifies(name: &str) -> bool {
+    name == "linearizable" || named(name).is_none() || models::certifies(name)
 }
 
 /// The judge of a name with these of its options.

@@ -2,15 +2,21 @@
 
 use std::collections::HashSet;
 
+use stateright::semantics::SequentialSpec;
+
 use super::history::KeyEntry;
 use crate::budget::Deadline;
 use crate::register::{Register, RegisterOp, RegisterRet};
-use crate::wgl::{self, Outcome};
+use crate::wgl::{self, Entry, Outcome};
 
 /// Why an order of entries is no linearization; `None`: it is one. Linear in time.
-pub(super) fn flaw(initial: u32, entries: &[KeyEntry], order: &[usize]) -> Option<&'static str> {
+pub(crate) fn flaw<S: SequentialSpec>(
+    mut state: S,
+    entries: &[Entry<S::Op, S::Ret>],
+    order: &[usize],
+) -> Option<&'static str> {
     let mut placed = vec![false; entries.len()];
-    let (mut held, mut latest_call) = (initial, 0);
+    let mut latest_call = 0;
     for at in order {
         let Some(entry) = entries.get(*at).filter(|_| !placed[*at]) else { return Some("an operation comes twice") };
         placed[*at] = true;
@@ -18,9 +24,10 @@ pub(super) fn flaw(initial: u32, entries: &[KeyEntry], order: &[usize]) -> Optio
         if entry.returned.as_ref().is_some_and(|(end, _)| *end < latest_call) {
             return Some("an operation comes after one that began when it was over");
         }
-        match step(entry, held) {
-            Some(after) => held = after,
-            None => return Some("an operation gives another result"),
+        match &entry.returned {
+            Some((_, ret)) if !state.is_valid_step(&entry.op, ret) => return Some("an operation gives another result"),
+            Some(_) => {}
+            None => drop(state.invoke(&entry.op)),
         }
     }
     let missing = entries.iter().zip(placed).any(|(entry, placed)| entry.returned.is_some() && !placed);
@@ -51,7 +58,20 @@ pub(super) fn has_order(initial: u32, entries: &[KeyEntry], deadline: Deadline, 
             return Some(found);
         }
     }
-    match wgl::search_until(Register(initial), entries, deadline, memory_bytes) {
+    search(Register(initial), entries, deadline, memory_bytes)
+}
+
+/// Whether calls have an order according to the general search, which uses no model's shortcuts. `None`: out of budget.
+pub(crate) fn search<S>(
+    initial: S,
+    entries: &[Entry<S::Op, S::Ret>],
+    deadline: Deadline,
+    memory_bytes: usize,
+) -> Option<bool>
+where
+    S: SequentialSpec<Op: PartialEq> + Clone + Eq + std::hash::Hash,
+{
+    match wgl::search_until(initial, entries, deadline, memory_bytes) {
         Outcome::Linearizable { .. } => Some(true),
         Outcome::NotLinearizable { .. } => Some(false),
         Outcome::Unknown { .. } => None,

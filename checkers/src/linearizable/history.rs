@@ -5,6 +5,7 @@ use std::fmt;
 
 use duress_history::{Known, Value};
 
+use super::pipeline::KeyIndex;
 use crate::register::{Register, RegisterOp, RegisterRet};
 use crate::wgl::Entry;
 use crate::{Initial, Run};
@@ -63,15 +64,17 @@ pub(super) struct Registers<'r> {
 
 /// Registers begin with what is given of them, else with what `model` holds.
 pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) -> Registers<'r> {
-    let mut keys: BTreeMap<Key<'r>, Vec<usize>> = BTreeMap::new();
+    let (mut index, mut keys) = (KeyIndex::default(), Vec::new());
     let mut unfit = (0, None);
     for (at, operation) in run.operations.iter().enumerate() {
         if RegisterOp::of(&operation.op).is_some() {
-            keys.entry(Key(operation.op.key.as_ref())).or_default().push(at);
+            let key = operation.op.key.as_ref();
+            index.partition(key, &mut keys, || (Key(key), Vec::new())).1.push(at);
         } else {
             unfit = (unfit.0 + 1, unfit.1.or(Some(at)));
         }
     }
+    keys.sort_unstable_by_key(|(key, _)| *key);
     let mut strange = 0;
     let begins = |key: Key<'_>| given.of(key.0).unwrap_or(&model.0);
     let keys = keys.into_iter().map(|(key, all)| history(run, begins(key), key, all, &mut strange)).collect();

@@ -8,7 +8,7 @@
 //!   kept observed it, the operation can be taken out of any order);
 //! - taking a cas for a blind write of its new value, which it is wherever it took effect.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::history::{KeyEntry, KeyHistory, Symbol, observes, sets};
 use crate::budget::Deadline;
@@ -142,18 +142,17 @@ impl Shrinker<'_, '_> {
     fn without(&self, piece: std::ops::Range<usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
         let mut gone: Vec<bool> = (0..entries.len()).map(|i| piece.contains(&i)).collect();
-        let mut unset: BTreeSet<Symbol> = piece.filter_map(|i| sets(&entries[i])).collect();
-        loop {
-            let mut more = false;
-            for (i, entry) in entries.iter().enumerate() {
-                if !gone[i] && observes(entry).is_some_and(|value| unset.contains(&value)) {
-                    gone[i] = true;
-                    more = true;
-                    unset.extend(sets(entry));
-                }
+        let mut observers: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
+        for (i, entry) in entries.iter().enumerate() {
+            if let Some(value) = observes(entry) {
+                observers.entry(value).or_default().push(i);
             }
-            if !more {
-                break;
+        }
+        let mut unset: Vec<Symbol> = piece.filter_map(|i| sets(&entries[i])).collect();
+        while let Some(value) = unset.pop() {
+            for i in observers.remove(&value).unwrap_or_default() {
+                gone[i] = true;
+                unset.extend(sets(&entries[i]));
             }
         }
         self.window.members.iter().zip(gone).filter(|(_, gone)| !gone).map(|(member, _)| *member).collect()
@@ -163,7 +162,10 @@ impl Shrinker<'_, '_> {
         for at in 0..self.window.members.len() {
             let member = self.window.members[at];
             let is_cas = matches!(self.history.entries[member.entry].op, RegisterOp::Cas { .. });
-            if !is_cas || member.blind || self.deadline.passed() {
+            if self.deadline.passed() {
+                return;
+            }
+            if !is_cas || member.blind {
                 continue;
             }
             let mut members = self.window.members.clone();
@@ -260,7 +262,7 @@ mod tests {
             let order = engine::search_until(0, &history.entries, deadline, 1 << 20, true);
             let stuck = match order {
                 Outcome::Linearizable { order } => {
-                    assert_eq!(certify::flaw(0, &history.entries, &order), None, "seed {seed}");
+                    assert_eq!(certify::flaw(Register(0), &history.entries, &order), None, "seed {seed}");
                     continue;
                 }
                 Outcome::NotLinearizable { stuck } => stuck,

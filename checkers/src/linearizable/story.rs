@@ -70,7 +70,8 @@ impl Telling<'_> {
 
     /// What a member observes in this window.
     fn seen(&self, entry: usize) -> Option<Symbol> {
-        let blind = self.window.members.iter().any(|m| m.entry == entry && m.blind);
+        let members = &self.window.members;
+        let blind = members.binary_search_by_key(&entry, |member| member.entry).is_ok_and(|at| members[at].blind);
         observes(&self.history.entries[entry]).filter(|_| !blind)
     }
 
@@ -146,11 +147,12 @@ impl Telling<'_> {
 
     /// The value seen had been overwritten by something acknowledged.
     fn overwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
-        let setters: Vec<usize> = self.members().filter(|e| sets(&self.history.entries[*e]) == Some(seen)).collect();
+        let setters = self.members().filter(|e| sets(&self.history.entries[*e]) == Some(seen));
+        let last = setters.max_by_key(|e| self.run.spans[self.history.operations[*e]].completed.unwrap_or(usize::MAX));
         let newer = self
             .members()
             .filter(|w| sets(&self.history.entries[*w]).is_some_and(|value| value != seen))
-            .filter(|w| self.precedes(*w, observer) && setters.iter().all(|s| self.precedes(*s, *w)))
+            .filter(|w| self.precedes(*w, observer) && last.is_none_or(|last| self.precedes(last, *w)))
             .max_by_key(|w| self.operation(*w).ended())?;
         let observed = self.observed(observer, seen);
         Some(format!("{observed}, {} after {}.", self.gap(newer, observer), self.setting(newer)))

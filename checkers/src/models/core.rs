@@ -79,7 +79,7 @@ pub(super) fn of<O: Object>(
 fn recent<O: Object>(whole: &Reduction<'_, O>, core: &Core) -> Option<Core> {
     let entries = whole.entries;
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
-    for size in sizes.take_while(|size| *size < core.calls.len()) {
+    for size in sizes.take_while(|size| *size < core.calls.len() && !whole.limit.passed()) {
         let since = entries[core.calls[core.calls.len() - size]].invoked;
         let (mut part, mut sources) = (Vec::new(), Vec::new());
         for at in &core.calls {
@@ -108,6 +108,9 @@ fn recent<O: Object>(whole: &Reduction<'_, O>, core: &Core) -> Option<Core> {
 /// Takes away what isn't needed.
 fn reduced<O: Object>(reduction: &Reduction<'_, O>, mut core: Core) -> Core {
     let Reduction { object, entries, limit, .. } = *reduction;
+    if limit.passed() {
+        return Core { minimal: false, ..core };
+    }
     for cut in object.cuts(entries, &core.calls) {
         if let Some(less) = reduction.fails(cut) {
             core = less;
@@ -202,6 +205,9 @@ impl<O: Object> Reduction<'_, O> {
 
     /// These calls as a core, if they have no order.
     fn fails(&self, calls: Vec<usize>) -> Option<Core> {
+        if self.limit.passed() {
+            return None;
+        }
         let mut entries: Vec<Entry<_, _>> = calls.iter().map(|at| self.entries[*at].clone()).collect();
         if self.object.looks_ahead() {
             // It must not see what comes back later.
@@ -211,6 +217,9 @@ impl<O: Object> Reduction<'_, O> {
             return self.fails_so(calls, &entries, self.horizon);
         }
         for past in self.object.pasts(&entries)? {
+            if self.limit.passed() {
+                return None;
+            }
             let begun = after(self.object, &past, &entries);
             // Each call of the past has made everything two moments later.
             self.fails_so((0..begun.len()).collect(), &begun, self.horizon.saturating_add(past.len() as u64 * 2))?;
@@ -249,7 +258,13 @@ pub(super) fn operations(sources: &[u32], core: &Core) -> Vec<usize> {
 }
 
 /// A core as one sentence and a list of operations, with the lines of the input.
-pub(super) fn tell(history: &Run<'_>, key: &Option<Value>, sources: &[u32], core: &Core) -> (String, Vec<String>) {
+pub(super) fn tell(
+    history: &Run<'_>,
+    key: &Option<Value>,
+    sources: &[u32],
+    core: &Core,
+    deadline: Deadline,
+) -> (String, Vec<String>) {
     let of_core = operations(sources, core);
     let on = key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
     let n = words::count(of_core.len(), "operation");
@@ -273,7 +288,11 @@ pub(super) fn tell(history: &Run<'_>, key: &Option<Value>, sources: &[u32], core
     // Where something was counted the sentence says it all, and takes all of them.
     let counted = core.rule.is_some() && of_core.len() > LISTED;
     let skipped = if counted { of_core.len() } else { of_core.len().saturating_sub(LISTED) };
-    let note = if core.minimal { "" } else { " (there was no time to look for fewer)" };
+    let note = match core.minimal {
+        true => String::new(),
+        false if deadline.passed() => " (there was no time to look for fewer)".into(),
+        false => format!(" (minimizing stopped at its limit of {} s)", LIMIT.as_secs()),
+    };
     lines.push(match of_core.len() {
         1 => format!("No order explains this operation{on}{note}:"),
         _ if counted => format!("It takes {n}{on} to see that{note}, too many to list."),

@@ -4,7 +4,8 @@
 use duress_history::Value;
 
 use super::core::saw;
-use super::object::{Answer, CallOf, Entries, How, Linearizable, NOBODY, Object, Part, after, early};
+use super::object::{CallOf, Entries, How, Linearizable, NOBODY, Object, Part, after, early};
+use crate::linearizable::pipeline::Answer;
 use crate::wgl::{Entry, Outcome};
 use crate::{Class, Report, Run, words};
 
@@ -28,13 +29,13 @@ impl<O: Object> Linearizable<O> {
             return (answer, monitored);
         }
         // They may have come about before it, too.
-        if let (valid @ Answer::Valid, monitored) = self.answer_any(&entries[early..], how) {
+        if let (valid @ (Answer::Valid | Answer::Uncertified), monitored) = self.answer_any(&entries[early..], how) {
             return (valid, monitored);
         }
         // Or some of them. Where others can explain all there is, that is said anyway.
         let mut perhaps = entries.to_vec();
         perhaps[..early].iter_mut().for_each(|entry| entry.returned = None);
-        match self.0.is_open() || !matches!(self.answer_any(&perhaps, how).0, Answer::Valid) {
+        match self.0.is_open() || !matches!(self.answer_any(&perhaps, how).0, Answer::Valid | Answer::Uncertified) {
             true => (answer, monitored),
             false => (Answer::Unfounded, monitored),
         }
@@ -93,6 +94,9 @@ impl<O: Object> Linearizable<O> {
         let first = early(entries);
         let mut best: Option<(u64, usize)> = None;
         for past in pasts {
+            if how.deadline.passed() {
+                return None;
+            }
             let all: Vec<CallOf<O>> = after(&self.0, &past, entries);
             match self.0.search(&all, how.deadline, how.memory, false) {
                 Outcome::Linearizable { .. } => return Some(None),

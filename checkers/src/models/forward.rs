@@ -39,12 +39,13 @@ where
     }
     let first = wgl::search_until(initial.clone(), entries, deadline, FIRST_TRY);
     let Outcome::Unknown { valid_up_to, limit: Limit::Memory } = first else { return first };
-    match run(initial, entries, deadline, memory_bytes) {
+    match run(initial.clone(), entries, deadline, memory_bytes) {
         Some(Outcome::Unknown { valid_up_to: other, limit }) => {
             Outcome::Unknown { valid_up_to: valid_up_to.max(other), limit }
         }
         Some(outcome) => outcome,
-        None => first,
+        // Too much is in progress for the forward search, so the rest of the memory goes to the first one.
+        None => wgl::search_until(initial, entries, deadline, memory_bytes),
     }
 }
 

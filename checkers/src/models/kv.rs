@@ -72,8 +72,9 @@ impl Object for KeyValue {
     }
 
     fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<KvOp>, String> {
-        let text = state.as_text().ok_or_else(|| format!("{state} is no text"))?;
-        Ok(vec![KvOp::Put(text.clone())])
+        // `--initial 0` means the text "0".
+        let text = state.as_text().cloned().or_else(|| state.as_int().map(|number| number.to_string().into()));
+        Ok(vec![KvOp::Put(text.ok_or_else(|| format!("{state} is no text"))?)])
     }
 
     fn calls(

@@ -104,6 +104,7 @@ fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) ->
     let without_probes = history.without_probes();
     let own = without_probes.as_ref().map_or(history, |(own, _)| own);
     let mut report = judge(own);
+    crate::nil_reads::account(own, &mut report);
     report.cover_operations(own.operations.len());
     if let Some((_, numbers)) = &without_probes {
         report.renumber(numbers);
@@ -114,6 +115,14 @@ fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) ->
 /// The model of a name.
 pub fn named(name: &str) -> Option<&'static dyn Judge> {
     all().iter().copied().find(|model| model.name() == name)
+}
+
+/// Whether a model has an independent verifier. The linearizability and transaction models do; except for `etcd`,
+/// they have an `initial` or `isolation` option.
+pub(crate) fn certifies(name: &str) -> bool {
+    let verified = [crate::check::INITIAL.name, transactions::ISOLATION.name];
+    name == "etcd"
+        || named(name).is_some_and(|model| model.options().iter().any(|option| verified.contains(&option.name)))
 }
 
 /// An operation that a model doesn't have.

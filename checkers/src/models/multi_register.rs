@@ -106,6 +106,24 @@ impl Object for MultiRegisters {
         Ok(writes)
     }
 
+    /// A value that is not a map is the initial value of every register.
+    fn begin_part(
+        &self,
+        state: &Value,
+        entries: &Entries<MultiRegister>,
+        values: &mut Values,
+    ) -> Result<Vec<Vec<Step>>, String> {
+        if matches!(state, Value::Map(_)) {
+            return self.begin(state, values);
+        }
+        let read = entries.iter().flat_map(|entry| &entry.op).filter_map(|step| match step {
+            Step::Read(register) => Some(*register),
+            _ => None,
+        });
+        let (registers, value): (std::collections::BTreeSet<u32>, u32) = (read.collect(), values.number(state));
+        Ok(registers.into_iter().map(|register| vec![Step::Write(register, value)]).collect())
+    }
+
     fn pasts(&self, _: &Entries<MultiRegister>) -> Option<Vec<Vec<Vec<Step>>>> {
         Some(vec![vec![vec![Step::Forget]]])
     }

@@ -92,10 +92,24 @@ pub(super) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
             _ => [first, second.max(this)],
         });
     }
+    // For each value and each invocation that sets it: the two setters so far that return last.
+    let running = |setters: &[usize]| {
+        let mut setters = setters.to_vec();
+        setters.sort_by_key(|at| entries[*at].invoked);
+        let mut last = [None; 2];
+        let add = |at: usize| {
+            let this = Some((end(at), at));
+            last = [last[0].max(this), last[1].max(last[0].min(this))];
+            (entries[at].invoked, last)
+        };
+        setters.into_iter().map(add).collect::<Vec<_>>()
+    };
+    let last_setters: BTreeMap<u32, _> = setters.iter().map(|(value, setters)| (*value, running(setters))).collect();
     let replaced = |(_, at, value): &(u64, usize, u32)| {
-        let before = |setter: &&usize| **setter != *at && entries[**setter].invoked <= end(*at);
-        let by: Vec<usize> = setters.get(value).into_iter().flatten().filter(before).copied().collect();
-        let source = by.iter().copied().max_by_key(|setter| end(*setter));
+        let by =
+            last_setters.get(value).and_then(|by| by[..by.partition_point(|(invoked, _)| *invoked <= end(*at))].last());
+        let source =
+            by.and_then(|(_, last)| last.iter().flatten().map(|(_, setter)| *setter).find(|setter| setter != at));
         let set = match source {
             Some(source) => end(source),
             None if *value == NIL => 0,

@@ -1,26 +1,28 @@
 //! Registers that are read, written, and compared and set; judged by [`crate::engine`].
 //!
-//! Of a run of ours [`crate::linearizable`] tells more: clients, nodes, times and faults. It is the
-//! same engine, so that a history gets the same verdict whether it is live or was imported.
+//! [`crate::linearizable`] explains violations in a Duress run with its clients, nodes and faults. Both use the same
+//! pipeline and engine, so a history gets the same verdict whether it is live or imported.
 
 use std::collections::HashSet;
 
 use duress_history::formats::plain::{Numbers, Part, Plain};
-use duress_history::formats::{Function, Known, Operation, Value};
-use duress_history::registers::{History, PENDING};
+use duress_history::formats::{Function, Known, NilRead, Operation, Value};
+use duress_history::registers::{Action, History, PENDING};
 use duress_plug::{Opt, Opts};
 
 use super::core::CUTS;
-use super::object::{self, Call, CallOf, Entries, Linearizable, Object};
+use super::object::{Call, CallOf, Entries, Linearizable, Object};
 use super::proofs::{self, Proof};
 use super::values::{NIL, Values};
 use super::{cannot, pair};
 use crate::budget::Deadline;
 use crate::check::{INITIAL, begun};
 use crate::engine;
+use crate::linearizable::pipeline::{Totals, Wording};
+use crate::nil_reads::Reads;
 use crate::register::{Register, RegisterOp, RegisterRet};
 use crate::wgl::Outcome;
-use crate::{Budget, Initial, Judge, Report, Run, Settings, linearizable};
+use crate::{Initial, Judge, Report, Run, Settings, linearizable};
 
 /// Judges registers, each history in the way that tells most of it.
 pub(crate) struct Judged(pub Registers);
@@ -79,25 +81,22 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
         return None;
     }
     let Numbers::Registers(history) = &plain.history else { return None };
-    let budget = Budget { time: settings.budget.time / 5 * 4, ..settings.budget };
-    let answers = engine::check(history, &budget, false);
+    let answers = engine::check(history, &settings.budget, false);
     let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
     let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
     if !invalid.is_empty() {
         return Some(Long::Invalid(invalid));
     }
     let completed = answers.iter().map(|answer| answer.completed).sum();
-    let (mut valid, mut limits) = (completed, Vec::new());
-    for answer in &answers {
-        if let Outcome::Unknown { valid_up_to, limit } = answer.outcome {
-            valid -= answer.completed - valid_up_to;
-            limits.push(limit);
-        }
-    }
-    let mut report = match limits.is_empty() {
-        true => (completed > 0).then(|| object::linearizable(name, completed))?,
-        false => object::given_up(name, limits, valid, completed),
-    };
+    let undecided = answers.iter().filter_map(|answer| match answer.outcome {
+        Outcome::Unknown { valid_up_to, limit } => Some((limit, answer.completed.saturating_sub(valid_up_to))),
+        _ => None,
+    });
+    let observed = history.operations.iter().any(|call| call.returned != PENDING && call.action.needs().is_some());
+    let is_blank = |action| matches!(action, Action::Read(value) | Action::Write(value) if value == history.initial);
+    let observed = observed && !history.operations.iter().all(|call| is_blank(call.action));
+    let totals = Totals { partitions: plain.parts, completed, undecided: undecided.collect(), observed };
+    let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
     figures(&mut report, plain, history, completed);
     Some(Long::Told(Box::new(report)))
 }
@@ -107,6 +106,12 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
 pub fn told(name: &str, part: &Part, plain: &Plain, invalid: usize, settings: &Settings) -> Report {
     let run = Run { besides: plain.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
     let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).judge(&run, settings);
+    if report.gave_up() {
+        // The engine has already found the violation; only finding it again for the explanation failed.
+        let summary = format!("{invalid} of {} not linearizable.", crate::words::count(plain.parts, "part"));
+        report = Report::invalid(name, summary);
+        report.explanation.push("The budget ran out before a counterexample was found.".into());
+    }
     let number = |at: usize| part.numbers.get(at).copied();
     report.core = report.core.into_iter().filter_map(number).collect();
     report.orders = report.orders.into_iter().filter_map(|one| one.renamed(number)).collect();
@@ -118,6 +123,13 @@ pub fn told(name: &str, part: &Part, plain: &Plain, invalid: usize, settings: &S
 }
 
 fn figures(report: &mut Report, plain: &Plain, history: &History, completed: usize) {
+    if plain.examples.conventions.nil_read == NilRead::Unknown {
+        // A successful operation is missing from the compact history only if it read nil.
+        let returned = history.operations.iter().filter(|call| call.returned != PENDING);
+        let succeeded = returned.clone().filter(|call| !matches!(call.action, Action::Differs(_))).count();
+        let used = returned.filter(|call| matches!(call.action, Action::Read(_))).count();
+        Reads { used, discarded: plain.operations[1].saturating_sub(succeeded) }.account(report);
+    }
     if report.verdict != crate::Verdict::Unknown {
         // The report may be about the invalid registers only; the others were checked too.
         report.cover(crate::coverage::OPERATIONS, completed, completed);

@@ -179,7 +179,7 @@ impl Object for Sets {
                 Known::Happened(other) => return Err(format!("a contains gave {other}, neither true nor false")),
                 _ => return Ok(()),
             },
-            (Function::Read, Known::Happened(read)) => match read.as_elements() {
+            (Function::Read, Known::Happened(read)) => match read.as_elements().or(read.is_nil().then_some(&[])) {
                 Some(elements) => {
                     let elements = elements.iter().map(|element| values.number(element)).collect();
                     Call::look(SetOp::Read, SetRet::Elements(Arc::new(elements)))

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use duress_history::formats::{Conventions, NilRead, Value};
 
 use crate::check::spellings;
+use crate::nil_reads::Reads;
 
 /// Whole numbers from zero to below this are looked up in a table.
 const TABLE: i64 = 1 << 22;
@@ -12,6 +13,8 @@ const TABLE: i64 = 1 << 22;
 /// Numbers values in the order in which they are first met, from one; zero is `nil`.
 pub(crate) struct Values {
     nil_read: NilRead,
+    /// The reads that [`Values::tells`] was asked about.
+    pub(crate) reads: Reads,
     table: Vec<u32>,
     others: HashMap<Value, u32>,
     last: u32,
@@ -23,15 +26,23 @@ pub(crate) const NIL: u32 = 0;
 impl Values {
     /// No values yet, of a history with these conventions.
     pub(crate) fn new(conventions: Conventions) -> Values {
-        Values { nil_read: conventions.nil_read, table: Vec::new(), others: HashMap::new(), last: NIL }
+        Values {
+            nil_read: conventions.nil_read,
+            reads: Reads::default(),
+            table: Vec::new(),
+            others: HashMap::new(),
+            last: NIL,
+        }
     }
 
     /// The number of a value that was read inside a larger result; `None` if it tells nothing.
     pub(crate) fn tells(&mut self, value: &Value) -> Option<u32> {
-        match (value, self.nil_read) {
-            (Value::Nil, NilRead::Unknown) => None,
-            (value, _) => Some(self.number(value)),
+        if value.is_nil() && self.nil_read == NilRead::Unknown {
+            self.reads.discarded += 1;
+            return None;
         }
+        self.reads.used += 1;
+        Some(self.number(value))
     }
 
     /// The numbers of all values so far that name the same thing: `x`, `"x"` and `:x` do. That of the

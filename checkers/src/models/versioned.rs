@@ -96,7 +96,8 @@ impl Object for VersionedRegisters {
     }
 
     fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<VersionedOp>, String> {
-        let (version, value) = parts(state)?;
+        // A bare value is at version 0.
+        let (version, value) = if state.as_sequence().is_some() { parts(state)? } else { (None, state) };
         Ok(vec![VersionedOp::Begin(version.unwrap_or_default(), values.number(value))])
     }
 

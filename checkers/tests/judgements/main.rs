@@ -4,6 +4,7 @@
 mod all;
 mod collections;
 mod draw;
+mod inputs;
 mod kafka;
 mod locks;
 mod registers;

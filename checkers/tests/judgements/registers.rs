@@ -115,6 +115,13 @@ fn of_key(all: &[Did], key: i64) -> Vec<Did> {
     all.iter().copied().filter(|did| did.key == key).collect()
 }
 
+/// Whether nothing was read, or no operation has a value. Such a history is never valid.
+fn is_inconclusive(history: &Imported, all: &[Did]) -> bool {
+    let is_blank =
+        |o: &duress_history::Operation| o.op.value.is_nil() && o.result.as_ref().is_none_or(|result| result.is_nil());
+    all.iter().all(|did| did.read.is_none()) || history.operations.iter().all(is_blank)
+}
+
 #[test]
 fn sequential_is_an_order_of_all() {
     let [mut together, mut apart] = [Tally::default(), Tally::default()];
@@ -122,7 +129,7 @@ fn sequential_is_an_order_of_all() {
         let draws = draws(1, n);
         let history = registers(&draws, 4 + draws.below(&[0], 5), 1 + draws.below(&[8], 2), n % 2 == 0);
         let all = did(&history);
-        if all.iter().all(|did| did.read.is_none()) {
+        if is_inconclusive(&history, &all) {
             continue;
         }
         let report = judge("sequential", &history);
@@ -185,7 +192,7 @@ fn causal_is_the_absence_of_four_patterns() {
         let draws = draws(2, n);
         let history = registers(&draws, 5 + draws.below(&[0], 8), 1 + draws.below(&[8], 3), n % 2 == 0);
         let all = did(&history);
-        if all.iter().all(|did| did.read.is_none()) {
+        if is_inconclusive(&history, &all) {
             continue;
         }
         let report = judge("causal", &history);
@@ -261,7 +268,7 @@ fn session_guarantees_are_orders_of_versions() {
         let draws = draws(4, n);
         let history = registers(&draws, 5 + draws.below(&[0], 6), 1, n % 2 == 0);
         let all = did(&history);
-        if all.iter().all(|did| did.read.is_none()) || thin_air(&all) {
+        if is_inconclusive(&history, &all) || thin_air(&all) {
             continue;
         }
         let first = all.len();
@@ -316,7 +323,7 @@ fn staleness_is_what_surely_came_between() {
         let draws = draws(5, n);
         let history = registers(&draws, 3 + draws.below(&[0], 5), 1, false);
         let all = did(&history);
-        if all.iter().all(|did| did.read.is_none()) || thin_air(&all) {
+        if is_inconclusive(&history, &all) || thin_air(&all) {
             continue;
         }
         let report = judge("staleness", &history);

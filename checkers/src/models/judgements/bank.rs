@@ -4,8 +4,8 @@
 //! at one moment, so in each the balances sum to the same total, no account is missing or new, and,
 //! unless overdrafts are allowed, none is negative. The total and the accounts are those that were given
 //! (as the initial state: the total, or the balances), else those that most reads show; of equally many,
-//! those of the first. A read may give balances as a vector, accounts being counted from zero. Linear but
-//! for hashing.
+//! those of the first. A read may give balances as a vector, accounts being counted from zero. Decimal
+//! amounts are summed exactly. Linear but for hashing.
 //!
 //! A service that loses or repeats transfers as a whole keeps the total, and is found out by
 //! `bank-bounds`: as in [`counter`](super::counter), each balance that a read shows lies between what
@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_history::Outcome;
 use duress_history::formats::{Function, Value};
 
+use super::amounts::Unit;
 use super::counter::Additions;
 use super::{Findings, Judgement, Unfit, by_key, of_key, shown, told};
 use crate::check::is_same;
@@ -46,10 +47,20 @@ pub(in super::super) const BANK_BOUNDS: Judgement = Judgement {
 struct Account {
     moved: Additions,
     /// Reads with the balances that they show.
-    shown: Vec<(usize, i64)>,
+    shown: Vec<(usize, i128)>,
+}
+
+/// The unit in which all amounts of a history are whole.
+fn unit(history: &Run<'_>, settings: &Settings) -> Unit {
+    let amounts = history.operations.iter().flat_map(|operation| {
+        let initial = settings.initial.of(operation.op.key.as_ref());
+        operation.result.iter().chain(operation.op.value.get("amount")).chain(initial)
+    });
+    Unit::of(amounts)
 }
 
 fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+    let unit = unit(history, settings);
     let mut findings = Findings::default();
     let (mut reads, mut transfers) = (0, 0);
     for (key, operations) in by_key(history) {
@@ -60,25 +71,22 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 (Function::Transfer, Outcome::Fail, _) => {}
                 (Function::Transfer, ..) => {
                     let field = |name| operation.op.value.get(name);
-                    let (Some(from), Some(to), Some(Value::Int(amount))) =
-                        (field("from"), field("to"), field("amount"))
-                    else {
+                    let (Some(from), Some(to), Some(amount)) = (field("from"), field("to"), field("amount")) else {
                         return Err(Unfit::new(operation, "it is a transfer without from, to and amount"));
                     };
+                    let amount = unit.count(amount).map_err(|why| Unfit::new(operation, why))?;
                     transfers += 1;
                     if from == to {
                         // Nothing has moved.
                         continue;
                     }
-                    accounts.entry(from).or_default().moved.add(operation, -i128::from(*amount));
-                    accounts.entry(to).or_default().moved.add(operation, i128::from(*amount));
+                    accounts.entry(from).or_default().moved.add(operation, -amount);
+                    accounts.entry(to).or_default().moved.add(operation, amount);
                 }
                 (Function::Read, Outcome::Ok, Some(Value::Map(balances))) => {
                     reads += 1;
                     for (account, balance) in balances {
-                        let balance = balance.as_int().ok_or_else(|| {
-                            Unfit::new(operation, format!("{balance} of account {account} is no whole number"))
-                        })?;
+                        let balance = unit.count(balance).map_err(|why| Unfit::new(operation, why))?;
                         accounts.entry(account).or_default().shown.push((at, balance));
                     }
                 }
@@ -89,8 +97,11 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 _ => return Err(Unfit::function(operation, "transfer and read")),
             }
         }
+        if settings.initial.of(key).is_some_and(|given| !matches!(given, Value::Map(_))) {
+            findings.remarks.push("--initial names no account, so only the model bank can use it.".into());
+        }
         let held = |account: &Value| match settings.initial.of(key) {
-            Some(Value::Map(held)) => held.iter().find(|(name, _)| is_same(name, account))?.1.as_int(),
+            Some(Value::Map(held)) => unit.count(&held.iter().find(|(name, _)| is_same(name, account))?.1).ok(),
             _ => None,
         };
         for (account, Account { moved, shown }) in accounts {
@@ -108,22 +119,21 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     Ok(findings)
 }
 
-/// Each read bounds what the account had at first, if that is not `held`. The first whose bounds exclude those of an
+/// Each read bounds what the account had at first, if that is not `first`. The first whose bounds exclude those of an
 /// earlier one is told with it.
 fn contradiction(
     history: &Run<'_>,
     account: &str,
     moved: &Additions,
-    held: Option<i64>,
-    shown: &[(usize, i64)],
+    first: Option<i128>,
+    shown: &[(usize, i128)],
     findings: &mut Findings,
 ) {
     // The narrowest bounds so far, each with the read that it is from.
-    let first = held.map(i128::from);
     let (mut least, mut most) = ((first.unwrap_or(i128::MIN), None), (first.unwrap_or(i128::MAX), None));
     for (at, balance) in shown {
         let (low, high) = moved.bounds(&history.operations[*at]);
-        let (from, to) = (i128::from(*balance) - high, i128::from(*balance) - low);
+        let (from, to) = (balance - high, balance - low);
         let other = match () {
             () if from > most.0 => most.1,
             () if to < least.0 => least.1,
@@ -145,14 +155,11 @@ fn contradiction(
 }
 
 /// A read, as the operation and its balances.
-type Read = (usize, BTreeMap<Value, i64>);
+type Read = (usize, BTreeMap<Value, i128>);
 
 /// The balances that a map or a vector says.
-fn balances(value: &Value) -> Result<Option<BTreeMap<Value, i64>>, String> {
-    let balance = |account: Value, balance: &Value| match balance.as_int() {
-        Some(amount) => Ok((account, amount)),
-        None => Err(format!("{balance} of account {account} is no whole number")),
-    };
+fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, String> {
+    let balance = |account: Value, balance: &Value| unit.count(balance).map(|amount| (account, amount));
     Ok(Some(match value {
         Value::Map(entries) => {
             entries.iter().map(|(account, held)| balance(account.clone(), held)).collect::<Result<_, _>>()?
@@ -160,11 +167,14 @@ fn balances(value: &Value) -> Result<Option<BTreeMap<Value, i64>>, String> {
         Value::Vector(held) => {
             (0i64..).zip(held).map(|(account, held)| balance(Value::Int(account), held)).collect::<Result<_, _>>()?
         }
+        // No account is left.
+        Value::Nil => BTreeMap::new(),
         _ => return Ok(None),
     }))
 }
 
 fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Findings, Unfit> {
+    let unit = unit(history, settings);
     let mut findings = Findings::default();
     let mut count = 0;
     for (key, operations) in by_key(history) {
@@ -175,7 +185,7 @@ fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
                 (Function::Transfer, ..) => {}
                 (Function::Read, Outcome::Ok, _) if shown(history, operation).is_none() => {}
                 (Function::Read, Outcome::Ok, Some(read)) => {
-                    let read = balances(read).map_err(|why| Unfit::new(operation, why))?;
+                    let read = balances(read, unit).map_err(|why| Unfit::new(operation, why))?;
                     reads.push((at, read.ok_or_else(|| Unfit::new(operation, "it is a read that gave no balances"))?));
                 }
                 (Function::Read, ..) => {}
@@ -183,9 +193,13 @@ fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
             }
         }
         count += reads.len();
-        let given = settings.initial.of(key).map(|value| match value {
-            Value::Int(total) => Ok((i128::from(*total), None)),
-            value => match balances(value) {
+        // Reads without any account would agree with each other.
+        if !reads.is_empty() && reads.iter().all(|(_, balances)| balances.is_empty()) {
+            findings.doubts.push(format!("No read{} shows an account.", of_key(key)));
+        }
+        let given = settings.initial.of(key).filter(|value| !value.is_nil()).map(|value| match unit.count(value) {
+            Ok(total) => Ok((total, None)),
+            Err(_) => match balances(value, unit) {
                 Ok(Some(held)) => Ok((total(&held), Some(held.into_keys().collect()))),
                 _ => Err(Unfit {
                     place: "the initial state".into(),
@@ -193,7 +207,7 @@ fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
                 }),
             },
         });
-        one(history, key, &reads, given.transpose()?, overdraft, &mut findings);
+        one(history, key, &reads, given.transpose()?, unit, overdraft, &mut findings);
     }
     if count == 0 {
         findings.doubts.push("The accounts were never read.".into());
@@ -204,8 +218,8 @@ fn judge(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
     Ok(findings)
 }
 
-fn total(balances: &BTreeMap<Value, i64>) -> i128 {
-    balances.values().map(|balance| i128::from(*balance)).sum()
+fn total(balances: &BTreeMap<Value, i128>) -> i128 {
+    balances.values().sum()
 }
 
 /// `given`: the total, and the accounts if they are known.
@@ -214,6 +228,7 @@ fn one(
     key: Option<&Value>,
     reads: &[Read],
     given: Option<(i128, Option<BTreeSet<Value>>)>,
+    unit: Unit,
     overdraft: bool,
     findings: &mut Findings,
 ) {
@@ -241,16 +256,22 @@ fn one(
             };
             findings.wrong(format!("A read{of} shows other accounts than {than}: {said}."), vec![*at, reads[known].0]);
         } else if totals[number] != right && given.is_some() {
-            findings
-                .wrong(format!("The total{of} is {} in {said}, and was {right} at first.", totals[number]), vec![*at]);
+            findings.wrong(
+                format!(
+                    "The total{of} is {} in {said}, and was {} at first.",
+                    unit.show(totals[number]),
+                    unit.show(right)
+                ),
+                vec![*at],
+            );
         } else if totals[number] != right {
-            let (sum, most) = (totals[number], like(history, reads, expected));
+            let (sum, right, most) = (unit.show(totals[number]), unit.show(right), like(history, reads, expected));
             let sentence = format!("The total{of} is {sum} in {said}, and {right} in {most}.");
             findings.wrong(sentence, vec![*at, reads[expected].0]);
         }
         let negative = balances.iter().find(|(_, balance)| **balance < 0);
         if let (false, Some((account, balance))) = (overdraft, negative) {
-            findings.wrong(format!("Account {account}{of} has {balance} in {said}."), vec![*at]);
+            findings.wrong(format!("Account {account}{of} has {} in {said}.", unit.show(*balance)), vec![*at]);
         }
     }
 }

@@ -18,6 +18,8 @@
 use super::order::Order;
 use super::versions::Versions;
 use super::{Findings, Judgement, Unfit, of_key};
+use crate::budget::Deadline;
+use crate::wgl::Limit;
 use crate::{Run, Settings};
 
 pub(in super::super) const CAUSAL: Judgement = Judgement {
@@ -36,34 +38,42 @@ pub(in super::super) const CAUSAL_PER_KEY: Judgement = Judgement {
 const FOLLOWED: usize = 20;
 
 fn judge(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, Unfit> {
+    let deadline = Deadline::after(settings.budget.time);
     let versions = Versions::read(history, &settings.initial)?;
     let mut findings = Findings::default();
     versions.tell_thin_air(&mut findings);
     if per_key {
         for versions in versions.split() {
-            one(&versions, settings, &mut findings);
+            one(&versions, settings, deadline, &mut findings);
         }
     } else {
-        one(&versions, settings, &mut findings);
+        one(&versions, settings, deadline, &mut findings);
     }
     Ok(versions.finish(findings, "causally consistent"))
 }
 
-fn one(versions: &Versions<'_>, settings: &Settings, findings: &mut Findings) {
+fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, findings: &mut Findings) {
     if Order::bytes(versions) > settings.budget.memory_bytes {
-        findings.doubts.push("The causal order of so many sessions doesn't fit into the memory allowed.".into());
+        findings
+            .give_up(Limit::Memory, &format!("the causal order of {} sessions is too large", versions.sessions.len()));
         return;
     }
-    let mut order = Order::new(versions);
+    let mut order = Order::new(versions, deadline);
     if let Err(circle) = order.tick() {
         let sentence = "Effects come before their causes: the causal order is a circle.";
         let (lines, core) = order.story(circle, true);
         findings.wrong_because(sentence, lines, core);
         return;
     }
+    if findings.out_of_time(deadline) {
+        return;
+    }
     let writes = versions.writes();
     let mut found = 0;
     for (at, read) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {
+        if findings.out_of_time(deadline) {
+            break;
+        }
         for (session, places) in &writes[read.key] {
             // Of a session, the last write that comes before the read; that the read itself may
             // write doesn't count.

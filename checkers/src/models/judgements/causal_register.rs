@@ -3,11 +3,11 @@
 //!
 //! `jepsen.tests.causal`: of each key the operations that succeeded are taken in the order in which they
 //! ended. The register begins with 0, `read-init` must give that as long as nothing was written, the
-//! n-th write writes n, and a read gives what was written last, or nil, which tells nothing. Which
-//! position an operation links to (`:link`) is not looked at. Linear.
+//! n-th write writes n, and a read gives what was written last. A read of nil is a lost write unless the
+//! history's convention discards it. `--initial n` starts the count at n. Which position an operation links to (`:link`) is not looked at. Linear.
 
 use duress_history::Outcome;
-use duress_history::formats::{Function, Value};
+use duress_history::formats::{Function, NilRead, Value};
 
 use super::{Findings, Judgement, Unfit, by_key, end, of_key, told};
 use crate::{Run, Settings};
@@ -18,12 +18,15 @@ pub(in super::super) const CAUSAL_REGISTER: Judgement = Judgement {
     judge,
 };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
     let mut reads = 0;
     for (key, mut operations) in by_key(history) {
         operations.sort_by_key(|at| end(&history.operations[*at]));
-        let (mut held, mut last) = (0, None);
+        let first = settings.initial.of(key).map_or(Some(0), Value::as_int);
+        let first =
+            first.ok_or_else(|| Unfit { place: "the initial state".into(), why: "it is no whole number".into() })?;
+        let (mut held, mut last) = (first, None);
         for at in operations {
             let operation = &history.operations[at];
             let reads_it = match &operation.op.f {
@@ -37,7 +40,14 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
             let value = if reads_it { operation.result.as_ref().unwrap_or(&Value::Nil) } else { &operation.op.value };
             let core = || last.into_iter().chain([at]).collect();
             match (reads_it, value.as_int()) {
-                (true, _) if value.is_nil() => {}
+                // Before the first write, the register may not exist yet.
+                (true, _) if value.is_nil() && (last.is_none() || history.conventions.nil_read == NilRead::Unknown) => {
+                }
+                (true, _) if value.is_nil() => {
+                    let sentence =
+                        format!("A read{} gave nil where {held} was held: {}.", of_key(key), told(operation));
+                    findings.wrong(sentence, core());
+                }
                 (true, Some(read)) => {
                     reads += 1;
                     if read != held {
@@ -46,12 +56,12 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
                         findings.wrong(sentence, core());
                     }
                 }
-                (false, Some(written)) if written == held + 1 => (held, last) = (written, Some(at)),
+                (false, Some(written)) if Some(written) == held.checked_add(1) => (held, last) = (written, Some(at)),
                 (false, Some(written)) => {
                     let sentence = format!(
                         "{written} was written{} where {} was due: {}.",
                         of_key(key),
-                        held + 1,
+                        i128::from(held) + 1,
                         told(operation)
                     );
                     findings.wrong(sentence, core());

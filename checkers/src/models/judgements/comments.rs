@@ -12,6 +12,7 @@ use duress_history::Outcome;
 use duress_history::formats::{Function, Value};
 
 use super::{Findings, Judgement, Unfit, by_key, elements, end, of_key, some, told};
+use crate::budget::Deadline;
 use crate::words;
 use crate::{Run, Settings};
 
@@ -21,7 +22,8 @@ pub(in super::super) const COMMENTS: Judgement = Judgement {
     judge,
 };
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+    let deadline = Deadline::after(settings.budget.time);
     let mut findings = Findings::default();
     let mut count = 0;
     for (key, operations) in by_key(history) {
@@ -51,6 +53,9 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         over.sort_unstable();
         count += reads.len();
         for (at, elements) in reads {
+            if findings.out_of_time(deadline) {
+                break;
+            }
             let operation = &history.operations[at];
             let invoked = |id: &Value| {
                 let add = &history.operations[*writes.get(id)?];

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::budget::Deadline;
+use crate::wgl::Limit;
 use crate::{Class, Report, Table, words};
 
 /// How many violations are told.
@@ -35,6 +37,8 @@ pub(super) struct Findings {
     pub(super) tables: Vec<Table>,
     /// Arguments for [`Report::cover`].
     pub(super) coverage: Vec<(&'static str, usize, usize)>,
+    /// The budget limit that ended the check early.
+    pub(super) limit: Option<Limit>,
 }
 
 impl Findings {
@@ -46,6 +50,29 @@ impl Findings {
     /// Adds a violation with its story.
     pub(super) fn wrong_because(&mut self, sentence: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
         self.wrong.push(Wrong { sentence: sentence.into(), lines, core });
+    }
+
+    /// Whether the report would show another violation, so that its story is worth building.
+    pub(super) fn shows_more(&self) -> bool {
+        self.wrong.len() < SHOWN
+    }
+
+    /// Records that the check stopped at a limit of its budget. `progress` says how far it came.
+    pub(super) fn give_up(&mut self, limit: Limit, progress: &str) {
+        if self.limit != Some(limit) {
+            let resource = if limit == Limit::Time { "time" } else { "memory" };
+            self.doubts.insert(0, format!("The check ran out of {resource}: {progress}."));
+            self.limit = Some(limit);
+        }
+    }
+
+    /// Gives up if the deadline has passed, and says whether it has.
+    pub(super) fn out_of_time(&mut self, deadline: Deadline) -> bool {
+        let passed = deadline.passed();
+        if passed {
+            self.give_up(Limit::Time, "some operations were not checked");
+        }
+        passed
     }
 
     /// Adds a figure.
@@ -94,6 +121,9 @@ impl Findings {
         let told = usize::from(report.verdict == crate::Verdict::Unknown);
         report.explanation.extend(self.doubts.iter().skip(told).take(SHOWN).cloned());
         report.explanation.extend(self.remarks);
+        if let Some(limit) = self.limit.filter(|_| self.wrong.is_empty()) {
+            report.give_up(limit);
+        }
         report.figure("violations", self.wrong.len() as f64);
         for (name, value) in self.figures {
             report.figure(name, value);

@@ -243,7 +243,8 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> 
                 && sum > worst.max(u128::from(limit))
             {
                 worst = sum;
-                let (lines, core) = holders(history, &holdings, holding.iter().copied());
+                let shown = holding.iter().copied().take_while(|_| findings.shows_more());
+                let (lines, core) = holders(history, &holdings, shown);
                 let sentence = format!("{sum} permits{} were held at once, of {limit}.", of_key(key));
                 findings.wrong_because(sentence, lines, core);
             }

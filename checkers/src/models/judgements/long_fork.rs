@@ -14,7 +14,7 @@ use duress_history::formats::{Function, Operation, Value};
 
 use super::{Findings, Judgement, Unfit, by_key, of_key, told};
 use crate::words;
-use crate::{Run, Settings};
+use crate::{Initial, Run, Settings};
 
 pub(in super::super) const LONG_FORK: Judgement = Judgement {
     name: "long-fork",
@@ -40,13 +40,15 @@ fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>
     micro.iter().map(|micro| step(micro).ok_or_else(|| unknown(micro))).collect()
 }
 
-fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
     let mut count = 0;
     for (key, operations) in by_key(history) {
         // key → its write; and reads as what was asked for and what of it was there
         let mut writes: HashMap<&Value, (usize, &Value)> = HashMap::new();
         let mut reads: Vec<(usize, Vec<(&Value, &Value)>)> = Vec::new();
+        let first = settings.initial.of(key).cloned().map_or(Initial::Usual, Initial::Given);
+        let is_initial = |register: &Value, value: &Value| first.of(Some(register)).unwrap_or(&Value::Nil) == value;
         for at in operations {
             let operation = &history.operations[at];
             if !matches!(operation.op.f, Function::Read | Function::Write | Function::Txn) {
@@ -59,6 +61,9 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
                 };
                 if operation.outcome == Outcome::Fail {
                     continue;
+                }
+                if is_initial(written, value) {
+                    return Err(Unfit::new(operation, format!("it writes {value}, the initial value of {written}")));
                 }
                 if let Some((earlier, _)) = writes.insert(written, (at, value)) {
                     let place = history.operations[earlier].invoked.place();
@@ -76,7 +81,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         for (at, read) in &reads {
             let strange = read.iter().find(|(key, value)| {
                 let written = writes.get(*key).filter(|(_, written)| written == value);
-                **value != Value::Nil
+                !is_initial(key, value)
                     && written.is_none_or(|(add, _)| {
                         history.operations[*add].invoked.index > super::end(&history.operations[*at])
                     })
@@ -89,7 +94,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
                 );
             }
         }
-        forks(history, key, &reads, &writes, &mut findings);
+        forks(history, key, &reads, &writes, &is_initial, &mut findings);
     }
     if count == 0 {
         findings.doubts.push("Nothing was read.".into());
@@ -108,13 +113,14 @@ fn forks(
     key: Option<&Value>,
     reads: &[(usize, Vec<(&Value, &Value)>)],
     writes: &HashMap<&Value, (usize, &Value)>,
+    is_initial: &dyn Fn(&Value, &Value) -> bool,
     findings: &mut Findings,
 ) {
     // A group, as its keys, and the reads of it with what they saw.
     let mut groups: BTreeMap<Vec<&Value>, Vec<(Vec<&Value>, usize)>> = BTreeMap::new();
     for (at, read) in reads {
         let keys = read.iter().map(|(key, _)| *key).collect();
-        let seen = read.iter().filter(|(_, value)| **value != Value::Nil).map(|(key, _)| *key).collect();
+        let seen = read.iter().filter(|(key, value)| !is_initial(key, value)).map(|(key, _)| *key).collect();
         groups.entry(keys).or_default().push((seen, *at));
     }
     let mut owner: HashMap<&Value, usize> = HashMap::new();

@@ -6,6 +6,7 @@
 //! Every module says its definition and where that is from. None of them guesses: what can't be
 //! told is unknown.
 
+mod amounts;
 mod bank;
 mod causal;
 mod causal_register;
@@ -91,10 +92,12 @@ const TAKE_ANY: [&str; 7] =
     ["set-final", "set-full", "total-queue", "exactly-once-queue", "counter-bounds", "bank", "bank-overdraft"];
 
 /// Those that heed it if somebody does.
-const TAKE_GIVEN: [&str; 12] = [
+const TAKE_GIVEN: [&str; 14] = [
     "bank-bounds",
     "causal",
     "causal-per-key",
+    "causal-register",
+    "long-fork",
     "monotonic-reads",
     "monotonic-writes",
     "pn-counter",

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use super::versions::Versions;
+use crate::budget::Deadline;
 
 /// How many steps of a story are told.
 const MOST_LINES: usize = 40;
@@ -39,6 +40,7 @@ pub(super) struct Order<'v, 'h> {
     /// Row by row; as wide as there are sessions.
     clocks: Vec<u32>,
     width: usize,
+    deadline: Deadline,
 }
 
 impl<'v, 'h> Order<'v, 'h> {
@@ -48,7 +50,7 @@ impl<'v, 'h> Order<'v, 'h> {
     }
 
     /// The order of sessions and reads; clocks are not yet there.
-    pub(super) fn new(versions: &'v Versions<'h>) -> Order<'v, 'h> {
+    pub(super) fn new(versions: &'v Versions<'h>, deadline: Deadline) -> Order<'v, 'h> {
         let (n, width) = (versions.accesses.len(), versions.sessions.len());
         Order {
             versions,
@@ -57,6 +59,7 @@ impl<'v, 'h> Order<'v, 'h> {
             round: 0,
             clocks: vec![0; n * width],
             width,
+            deadline,
         }
     }
 
@@ -90,7 +93,8 @@ impl<'v, 'h> Order<'v, 'h> {
         previous.into_iter().chain(access.source).chain(added)
     }
 
-    /// Computes all clocks; or a circle, in its order. Linear in edges times sessions.
+    /// Computes all clocks; or a circle, in its order. Linear in edges times sessions. The clocks are incomplete
+    /// if the deadline passes, so callers must check it afterwards.
     pub(super) fn tick(&mut self) -> Result<(), Vec<usize>> {
         self.round += 1;
         let n = self.versions.accesses.len();
@@ -105,6 +109,9 @@ impl<'v, 'h> Order<'v, 'h> {
         let mut done = 0;
         while let Some(at) = ready.pop() {
             done += 1;
+            if done % 1024 == 0 && self.deadline.passed() {
+                return Ok(());
+            }
             let access = self.versions.accesses[at];
             let mut clock = vec![0; self.width];
             for before in self.before(at) {
@@ -149,7 +156,11 @@ impl<'v, 'h> Order<'v, 'h> {
     /// A shortest circle through the first of one.
     fn shortened(&self, circle: Vec<usize>) -> Vec<usize> {
         let Some(first) = circle.first().copied() else { return circle };
-        let last = self.before(first).filter_map(|last| self.path_in(first, last, u32::MAX)).min_by_key(Vec::len);
+        let last = self
+            .before(first)
+            .take_while(|_| !self.deadline.passed())
+            .filter_map(|last| self.path_in(first, last, u32::MAX))
+            .min_by_key(Vec::len);
         last.filter(|shorter| shorter.len() < circle.len()).unwrap_or(circle)
     }
 
@@ -193,6 +204,12 @@ impl<'v, 'h> Order<'v, 'h> {
             let steps = path.windows(2).map(|pair| (pair[0], pair[1]));
             let last = path.last().copied().zip(path.first().copied()).filter(|_| closed);
             for (from, to) in steps.chain(last) {
+                if self.deadline.passed() && lines.len() > MOST_LINES {
+                    // The operations found so far may not show the violation by themselves.
+                    lines.truncate(MOST_LINES);
+                    lines.push("and more such steps, which there was no time to list".into());
+                    return (lines, Vec::new());
+                }
                 if !explained.insert((from, to)) {
                     continue;
                 }

@@ -11,6 +11,7 @@ use duress_history::formats::{Function, Value};
 use duress_history::{Outcome, Phase, Process};
 
 use super::{Findings, Judgement, Unfit, by_key, end, of_key, says_added, shown, told};
+use crate::budget::Deadline;
 use crate::words;
 use crate::{Run, Settings};
 
@@ -27,8 +28,8 @@ const MOST: usize = 10_000;
 struct Possible(Vec<(i128, i128)>);
 
 impl Possible {
-    /// Something may have been added or not.
-    fn perhaps(&mut self, amount: i128) {
+    /// Adds an amount that may or may not count. Returns false if the gaps between sums had to be forgotten.
+    fn perhaps(&mut self, amount: i128) -> bool {
         let moved = self.0.iter().map(|(low, high)| (low + amount, high + amount));
         let mut all: Vec<(i128, i128)> = self.0.iter().copied().chain(moved).collect();
         all.sort_unstable();
@@ -39,10 +40,12 @@ impl Possible {
                 _ => joined.push((low, high)),
             }
         }
-        if joined.len() > MOST {
+        let exact = joined.len() <= MOST;
+        if !exact {
             joined = vec![(joined[0].0, joined[joined.len() - 1].1)];
         }
         self.0 = joined;
+        exact
     }
 
     fn told(&self) -> String {
@@ -53,6 +56,7 @@ impl Possible {
 
 fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
+    let deadline = Deadline::after(settings.budget.time);
     let mut finals = 0;
     for (key, operations) in by_key(history) {
         let first = settings.initial.of(key).map_or(Some(0), Value::as_int);
@@ -110,10 +114,21 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
         };
         finals += last.len();
         let mut possible = Possible(vec![(sum, sum)]);
-        perhaps.iter().for_each(|amount| possible.perhaps(*amount));
+        let mut exact = true;
+        for amount in perhaps {
+            if findings.out_of_time(deadline) {
+                return Ok(findings);
+            }
+            exact &= possible.perhaps(amount);
+        }
+        if !exact {
+            let limit = format!("The possible sums{} exceed the limit of {MOST} ranges", of_key(key));
+            findings.doubts.push(format!("{limit}, so only their bounds were checked."));
+        }
         for (at, count) in last {
             let count = i128::from(count);
-            if !possible.0.iter().any(|(low, high)| (*low..=*high).contains(&count)) {
+            if possible.0.get(possible.0.partition_point(|(_, high)| *high < count)).is_none_or(|(low, _)| count < *low)
+            {
                 let said = told(&history.operations[at]);
                 let sentence =
                     format!("A final read{} is wrong: {said}, and all adds make {}.", of_key(key), possible.told());

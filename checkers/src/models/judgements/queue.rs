@@ -236,14 +236,28 @@ fn one<'h>(
     Ok([enqueued, dequeued, unexpected.len(), duplicated.len(), lost.len(), left, recovered, overtaken])
 }
 
-/// Whether a removal failed because there was nothing: it gives no other reason.
+/// Whether a failed dequeue found the queue empty: it has no error, or the whole error is a name for that. Errors such
+/// as `:no-leader` or "pool exhausted" say nothing about the queue.
 fn says_empty(error: Option<&Value>) -> bool {
-    let words = error.map(|error| error.to_string().to_lowercase()).unwrap_or_default();
-    // A server's text follows the code, and says nothing about the queue in `status-503: no leader`.
-    let code = words.split(": ").next().unwrap_or_default();
-    words.is_empty()
-        || ["empty", "exhaust"].iter().any(|part| words.contains(part))
-        || ["no-", "no ", "nothing", "nil", "not-found"].iter().any(|part| code.contains(part))
+    const NAMES: [&str; 10] = [
+        "empty",
+        "empty-queue",
+        "exhausted",
+        "no-element",
+        "no-item",
+        "no-job",
+        "no-message",
+        "not-found",
+        "nothing",
+        "queue-empty",
+    ];
+    match error {
+        None | Some(Value::Nil) => true,
+        Some(Value::Keyword(name) | Value::Text(name) | Value::Symbol(name)) => {
+            NAMES.contains(&name.to_lowercase().replace(['_', ' '], "-").as_str())
+        }
+        Some(_) => false,
+    }
 }
 
 /// How many elements were overtaken.

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use super::order::Order;
 use crate::budget::Deadline;
+use crate::wgl::Limit;
 
 /// What a search found.
 #[derive(Debug, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub(super) enum Search {
     /// There is none.
     None,
     /// The budget was used up; this many were placed at best.
-    Limit { placed: usize },
+    Limit { limit: Limit, placed: usize },
 }
 
 struct State<'o, 'v, 'h> {
@@ -138,8 +139,11 @@ pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) ->
             return Search::Order(state.way.into_iter().map(|(at, _)| at).collect());
         }
         steps += 1;
-        if steps % 256 == 0 && deadline.passed() || dead.len().saturating_mul(entry) > memory {
-            return Search::Limit { placed: best };
+        if dead.len().saturating_mul(entry) > memory {
+            return Search::Limit { limit: Limit::Memory, placed: best };
+        }
+        if steps % 256 == 0 && deadline.passed() {
+            return Search::Limit { limit: Limit::Time, placed: best };
         }
         let next = (first..sessions).find_map(|session| {
             let at = state.next(session)?;

@@ -19,6 +19,7 @@ use super::search::{self, Search};
 use super::versions::Versions;
 use super::{Findings, Judgement, Unfit, of_key};
 use crate::budget::Deadline;
+use crate::wgl::Limit;
 use crate::{Run, Settings};
 
 pub(in super::super) const SEQUENTIAL: Judgement = Judgement {
@@ -51,17 +52,17 @@ fn judge(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findin
 
 fn one(versions: &Versions<'_>, of: &str, deadline: Deadline, memory: usize, findings: &mut Findings) {
     if Order::bytes(versions) > memory {
-        findings.doubts.push(format!("The order{of} of so many sessions doesn't fit into the memory allowed."));
+        findings.give_up(Limit::Memory, &format!("the order{of} of {} sessions is too large", versions.sessions.len()));
         return;
     }
-    let mut order = Order::new(versions);
+    let mut order = Order::new(versions, deadline);
     match saturate(&mut order, deadline) {
         Saturated::Circle(circle) => {
             let sentence = format!("No order of the operations{of} agrees with each process and each read.");
             let (lines, core) = order.story(circle, true);
             findings.wrong_because(sentence, lines, core);
         }
-        Saturated::Late => findings.doubts.push(format!("Out of time before all{of} was drawn that follows.")),
+        Saturated::Late => findings.give_up(Limit::Time, &format!("the implied order{of} is incomplete")),
         Saturated::Done => match search::order(&order, deadline, memory) {
             Search::Order(_) => {}
             Search::None => {
@@ -69,11 +70,8 @@ fn one(versions: &Versions<'_>, of: &str, deadline: Deadline, memory: usize, fin
                 let lines = vec!["Every order was tried; no small part of them shows it.".into()];
                 findings.wrong_because(sentence, lines, Vec::new());
             }
-            Search::Limit { placed } => {
-                let all = versions.accesses.len();
-                findings
-                    .doubts
-                    .push(format!("The search{of} ran out of budget: {placed} of {all} operations ordered."));
+            Search::Limit { limit, placed } => {
+                findings.give_up(limit, &format!("{placed} of {} operations{of} ordered", versions.accesses.len()));
             }
         },
     }
@@ -95,6 +93,9 @@ fn saturate(order: &mut Order<'_, '_>, deadline: Deadline) -> Saturated {
         }
         if let Err(circle) = order.tick() {
             return Saturated::Circle(circle);
+        }
+        if deadline.passed() {
+            return Saturated::Late;
         }
         let mut follows: Vec<(usize, usize, Why)> = Vec::new();
         for (at, read) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {

@@ -185,9 +185,10 @@ fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<
     let mut version = edge.from;
     while version != edge.to {
         let step = *by.get(&version)?;
-        path.insert(1, step);
+        path.push(step);
         version = edges[step].from;
     }
+    path[1..].reverse();
     // What was there at first is first without anybody saying so.
     path.retain(|at| edges[*at].of.is_some());
     Some((path, edge.of?))
