@@ -149,16 +149,20 @@ fn converting_keeps_verdicts_or_says_what_is_lost() {
 
 #[test]
 fn generated_histories_are_judged_as_their_label_says() {
+    let mut formats = ["json", "edn", "jsonl"].into_iter().cycle();
     for model in generate::models() {
         let anomalies = generate::anomalies(model).unwrap();
         for anomaly in std::iter::once(None).chain(anomalies.iter().map(|(name, _)| Some(*name))) {
-            let mut args = vec!["generate", "--model", model, "--ops", "40", "--seed", "5", "--format", "json"];
+            let format = formats.next().unwrap();
+            let mut args = vec!["generate", "--model", model, "--ops", "40", "--seed", "5", "--format", format];
             args.extend(anomaly.map(|name| ["--anomaly", name]).into_iter().flatten());
             let made = duress(&args, b"");
             let label = err(&made);
             assert!(made.status.success() && label.contains("seed 5"), "{model} {anomaly:?}: {label}");
             assert_eq!(made.stdout, duress(&args, b"").stdout, "{model} {anomaly:?}: the same seed, other bytes");
-            let checked = duress(&["check", "-", "--model", model], &made.stdout);
+            // The file names its model.
+            let checked = duress(&["check", "-"], &made.stdout);
+            assert!(out(&checked).contains(model), "{model} {format}: {}", out(&checked));
             let code = checked.status.code();
             let expected: &[i32] = match label.split([',', ':']).next().unwrap() {
                 "valid" => &[0],

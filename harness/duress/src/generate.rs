@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_checkers::generate::{self, Label, Request};
 use duress_checkers::transactions::Level;
-use duress_history::formats::{Conventions, Format, write};
+use duress_history::formats::{Conventions, Format, Imported, Moment, NemesisEntry, Value, write};
+use duress_history::{Event, EventKind};
 use duress_seed::Seed;
 use serde_json::json;
 
@@ -26,7 +27,8 @@ Examples:
   duress generate --list-anomalies
 
 A history is a function of the seed and the options. It is valid by construction, or has the anomaly
-that was asked for; the label on standard error says what a checker must find.";
+that was asked for; the label on standard error says what a checker must find. The file names its
+model, so `duress check` needs no --model.";
 
 #[derive(Debug, Args)]
 pub(crate) struct GenerateArgs {
@@ -142,8 +144,9 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         steps: args.steps,
         skew: args.skew,
     };
-    let made =
+    let mut made =
         generate::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
+    state_model(&mut made.history, &args.model, to);
     let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
     let mut file = convert::open(path)?;
     let lost = write(&made.history, to, &mut file).map_err(failed)?;
@@ -164,10 +167,54 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The function of the entry that names a generated history's model.
+const MODEL_ENTRY: &str = "duress-model";
+
+/// Records the model in formats that have room for it. Jepsen's formats get a last entry by the nemesis, which their
+/// checkers skip like any other. The remaining formats hold one model only, or have a header.
+fn state_model(history: &mut Imported, model: &str, format: Format) {
+    match format {
+        Format::Edn | Format::Json | Format::JepsenLog | Format::HistoryText => {
+            let ends = history.operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked));
+            let time_ns = ends.filter_map(|end| end.time_ns).max();
+            history.nemesis.push(NemesisEntry {
+                process: Value::keyword("nemesis"),
+                function: MODEL_ENTRY.into(),
+                value: Value::Keyword(model.into()),
+                at: Moment { index: history.entries, time_ns, line: 0 },
+            });
+            history.entries += 1;
+        }
+        Format::JsonLines => {
+            history.events = history.events().events;
+            if let Some(Event { kind: EventKind::Header(header), .. }) = history.events.first_mut() {
+                header.scenario = format!("{MODEL_ENTRY}:{model}").into();
+            }
+            history.format = format;
+        }
+        _ => {}
+    }
+}
+
+/// The model that [`state_model`] recorded.
+pub(crate) fn stated_model(history: &Imported) -> Option<&str> {
+    if let Some(Event { kind: EventKind::Header(header), .. }) = history.events.first() {
+        return header.scenario.strip_prefix(MODEL_ENTRY)?.strip_prefix(':');
+    }
+    match &history.nemesis.iter().find(|entry| entry.function == MODEL_ENTRY)?.value {
+        Value::Keyword(model) | Value::Text(model) => Some(model),
+        _ => None,
+    }
+}
+
 /// Where the operation is at which it goes wrong.
 fn line(made: &generate::Labelled, to: Format) -> Option<u64> {
-    // These begin with a line that is no operation.
-    let heading = to == Format::JsonLines || (to == Format::Edn && made.history.conventions != Conventions::of(to));
+    // JSON Lines begin with a header, and EDN with a comment if its reader would assume other conventions.
+    let Imported { conventions, operations, .. } = &made.history;
+    let reads_nil = || operations.iter().any(|o| o.op.f.reads() && o.result == Some(Value::Nil));
+    let comment = *conventions != Conventions::for_operations(to, operations)
+        && (*conventions != Conventions::of(to) || reads_nil());
+    let heading = to == Format::JsonLines || (to == Format::Edn && comment);
     made.planted
         .and_then(|at| made.history.operations.get(at))
         .map(|operation| operation.invoked.line as u64 + u64::from(heading))

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use duress_checkers::models::{self, locks};
 use duress_checkers::{Class, Initial, Judge, Report, Settings, Verdict};
-use duress_history::Process;
 use duress_history::formats::{Function, Imported, Value};
+use duress_history::{Outcome, Process};
 use duress_report::checked::Judgement;
 
 use super::applicable;
+use crate::generate;
 
 /// Models of which the first that there is stands for all.
 type Kind = &'static [&'static str];
@@ -37,7 +38,7 @@ struct Look<'h> {
     appends: bool,
     adds: bool,
     sends: bool,
-    /// Some micro-operation writes what another one has written to the same key.
+    /// Transactions have start and end times and write some value twice, so a search in real-time order suits them best.
     rewritten: bool,
     /// Locks are taken or given back.
     locks: bool,
@@ -106,7 +107,8 @@ impl Look<'_> {
             again: again(history),
             finals: history.account.final_from.is_some(),
             pairs: operations.iter().all(|o| o.op.value.as_sequence().is_some_and(|pair| pair.len() == 2)),
-            rewritten: rewritten(history),
+            rewritten: operations.iter().any(|o| o.outcome == Outcome::Ok && o.completed.is_some())
+                && rewritten(history),
         }
     }
 
@@ -157,14 +159,18 @@ impl Look<'_> {
             {
                 (&[&["kafka"]], "messages are sent and polled")
             }
-            _ if self.has("txn") && self.appends => (&[&["list-append"]], "there are transactions that append"),
-            _ if self.has("txn") && self.adds => (&[&["set-add"]], "there are transactions that add to sets"),
-            _ if self.has("txn") && !self.rewritten => {
-                (&[&["rw-register"]], "there are transactions that write each value once")
+            _ if self.appends && (self.has("txn") || self.micro) => {
+                (&[&["list-append"]], "there are transactions that append")
             }
-            _ if self.has("txn") => (&[&["multi-register"]], "there are transactions"),
+            _ if self.has("txn") && self.adds => (&[&["set-add"]], "there are transactions that add to sets"),
+            _ if self.rewritten && only(&["txn"]) => {
+                (&[&["multi-register"]], "there are transactions that repeat values")
+            }
             _ if self.micro && only(&["read", "write"]) => {
                 (&[&["long-fork"]], "reads and writes are lists of micro-operations")
+            }
+            _ if self.has("txn") || self.micro && self.has_any(&["read", "write"]) => {
+                (&[&["rw-register"]], "there are transactions on registers")
             }
             _ if self.has("transfer") => (&[&["bank"], &["bank-bounds"]], "there are transfers"),
             _ if self.has("generate") => (&[&["unique-ids"]], "ids are generated"),
@@ -230,10 +236,10 @@ impl Look<'_> {
     }
 }
 
-/// Whether transactions write some value to a key twice.
+/// Whether transactions write some value to a key twice. Failed attempts don't count.
 fn rewritten(history: &Imported) -> bool {
     let mut written: HashSet<(Option<&Value>, &Value, &Value)> = HashSet::new();
-    history.operations.iter().filter(|operation| operation.op.f == Function::Txn).any(|operation| {
+    history.operations.iter().filter(|o| o.op.f == Function::Txn && o.outcome != Outcome::Fail).any(|operation| {
         let micro = operation.op.value.as_sequence().unwrap_or_default().iter().filter_map(Value::as_sequence);
         let mut writes = micro.filter_map(|micro| match micro {
             [Value::Keyword(name) | Value::Text(name), key, value] if name == "w" || name == "write" => {
@@ -248,7 +254,7 @@ fn rewritten(history: &Imported) -> bool {
 /// Whether a process takes a lock that it already has.
 fn again(history: &Imported) -> bool {
     let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
-    history.operations.iter().filter(|operation| operation.outcome == duress_history::Outcome::Ok).any(|operation| {
+    history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {
         let Some(takes) = locks::acquires(&operation.op.f) else { return false };
         holds.insert((operation.process, operation.op.key.as_ref()), takes) == Some(true) && takes
     })
@@ -269,6 +275,9 @@ impl Guess {
     pub(super) fn of(history: &Imported) -> Result<Guess, String> {
         if history.operations.is_empty() {
             return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });
+        }
+        if let Some(model) = generate::stated_model(history).and_then(models::named) {
+            return Ok(Guess { models: vec![model], why: "the file names its model".into(), silent: false });
         }
         let look = Look::at(history);
         if look.says_nothing() {
@@ -292,11 +301,8 @@ impl Guess {
     /// the permits of its locks.
     pub(super) fn given(mut self, settings: &Settings) -> Guess {
         let Settings { initial, isolation, permits, .. } = settings;
-        if matches!(initial, Initial::Given(_)) {
-            self.replace(&["rw-register"], "multi-register");
-            if self.models.iter().any(|model| model.heeds(initial)) {
-                self.models.retain(|model| model.heeds(initial));
-            }
+        if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.heeds(initial)) {
+            self.models.retain(|model| model.heeds(initial));
         }
         if !isolation.is_empty() && !self.models.iter().any(|model| applicable::checks_levels(*model, *isolation)) {
             self.replace(&["multi-register", "long-fork"], "rw-register");
