@@ -3,18 +3,21 @@
 //! Everything is found and decided by [`duress_transactions`]; here it becomes a report. The levels that a
 //! history must keep are [`Settings::isolation`]; without any it is the strongest that it can show.
 
+mod anomalies;
+mod report;
+
 use std::borrow::Cow;
+use std::time::Duration;
 
 use duress_history::formats::plain::{Numbers, Plain};
 use duress_history::{Operation, Outcome, Value};
 use duress_plug::{Opt, Opts};
-use duress_transactions::{
-    Anomaly, Doubt, Kind, Level, Levels, Limits, Read, Story, check_requested, in_time, read, read_numbers, replay,
-    sets, verify,
-};
+use duress_transactions::{Kind, Level, Levels, Read, Unfit, read_any, read_numbers, sets};
 
 use crate::budget::Deadline;
-use crate::{Class, Drawing, Initial, Judge, Report, Run, Settings, Table, words};
+use crate::{Budget, Initial, Judge, Report, Run, Settings, Verdict, words};
+
+pub use self::anomalies::{AnomalyRecord, anomalies};
 
 /// Judges transactions of one kind.
 pub struct Transactions {
@@ -24,12 +27,12 @@ pub struct Transactions {
     pub level: Option<Level>,
 }
 
-/// Every level, the strongest first.
-const LEVELS: [(&str, &str); Level::ALL.len()] = {
-    let mut levels = [("", ""); Level::ALL.len()];
+/// Every level, the strongest first, and then Elle's name for consistent view.
+const LEVELS: [(&str, &str); Level::ALL.len() + 1] = {
+    let mut levels = [("parallel-snapshot-isolation", "the same as consistent-view"); Level::ALL.len() + 1];
     let mut at = 0;
-    while at < levels.len() {
-        let level = Level::ALL[levels.len() - 1 - at];
+    while at < Level::ALL.len() {
+        let level = Level::ALL[Level::ALL.len() - 1 - at];
         levels[at] = (level.name(), level.about());
         at += 1;
     }
@@ -87,23 +90,18 @@ impl Judge for SetsAt {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         super::of_the_workload(run, |run| {
-            let unfit = |unfit: duress_transactions::Unfit| {
-                Report::unfit(self.name(), &run.operations[unfit.operation].invoked.place(), &unfit.why)
-            };
+            let unfit = |error: Unfit| unfit(self.name(), run, &error);
             let deadline = Deadline::after(settings.budget.time);
             let registers = match sets(&run.operations) {
                 Ok(registers) => registers,
                 Err(error) => return unfit(error),
             };
             let timed = run.operations.iter().any(ended);
-            let read = match read(&registers, Kind::Register, timed) {
+            let read = match read_any(&registers, Kind::Register, timed, &|_, _| None) {
                 Ok(read) => read.of_sets(),
                 Err(error) => return unfit(error),
             };
-            let judge = Transactions { kind: Kind::Register, level: Some(self.0) };
-            let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);
-            let report = judge.report_of(&read, &operation, settings, deadline);
-            Report { checker: self.name().into(), ..report }
+            check(self.name(), read, run, settings.isolation.or_default(self.0), settings, deadline)
         })
     }
 }
@@ -112,9 +110,6 @@ impl Judge for SetsAt {
 fn ended(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok && operation.completed.is_some()
 }
-
-/// How many anomalies are told at length.
-const TOLD: usize = 8;
 
 impl Judge for Transactions {
     fn name(&self) -> &'static str {
@@ -130,7 +125,7 @@ impl Judge for Transactions {
                 "transactions on lists keep an isolation level (--level): txn [[:append k v] [:r k [v ...]] ...]"
             }
             Kind::Register => {
-                "transactions on registers keep an isolation level (--level): txn [[:w k v] [:r k v] ...], each value written once"
+                "transactions on registers keep an isolation level (--level): txn [[:w k v] [:r k v] ...]"
             }
         }
     }
@@ -156,124 +151,91 @@ impl Judge for Transactions {
     }
 }
 
+/// How long a history with repeated values is searched before the linearizability checker gets its turn.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
+
 impl Transactions {
+    fn request(&self, settings: &Settings) -> Levels {
+        settings.isolation.or_default(self.level.unwrap_or(Level::StrictSerializable))
+    }
+
     fn report(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         let timed = run.operations.iter().any(ended);
-        let unfit = |unfit: duress_transactions::Unfit| {
-            Report::unfit(self.name(), &run.operations[unfit.operation].invoked.place(), &unfit.why)
+        let initial = |object: Option<&Value>, key: &Value| match (settings.initial.of(object)?, object) {
+            (by_key @ Value::Map(_), Some(_)) => Initial::Given(by_key.clone()).of(Some(key)).cloned(),
+            (value, Some(_)) => Some(value.clone()),
+            (_, None) => settings.initial.of(Some(key)).cloned(),
         };
-        let operations = match from_nil(&run.operations, &settings.initial) {
-            Ok(operations) => operations,
-            Err(error) => return unfit(error),
-        };
-        let read = match read(&operations, self.kind, timed) {
+        let read = match read_any(&run.operations, self.kind, timed, &initial) {
             Ok(read) => read,
-            Err(error) => return unfit(error),
+            Err(error) => return unfit(self.name(), run, &error),
         };
-        let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);
-        self.report_of(&read, &operation, settings, deadline)
+        let attempt = |read, deadline| check(self.name(), read, run, self.request(settings), settings, deadline);
+        if self.kind == Kind::Register
+            && read.has_repeats()
+            && timed
+            && run.operations.iter().all(is_linearizable_input)
+        {
+            let first = attempt(read.clone(), Deadline::after(FIRST_ATTEMPT.min(deadline.remaining() / 4)));
+            if !first.is_out_of_time() {
+                return first;
+            }
+            if let Some(report) = self.by_linearizability(run, settings, deadline.halfway()) {
+                return report;
+            }
+        }
+        attempt(read, deadline)
     }
 
-    /// What is to be said of a history that was read, whose operations are asked for where they are told.
-    fn report_of(&self, read: &Read<'_>, operation: &Told<'_>, settings: &Settings, deadline: Deadline) -> Report {
-        let name = self.name();
-        let asked = match settings.isolation {
-            levels if levels.is_empty() => Levels::of(self.level.unwrap_or(Level::StrictSerializable)),
-            levels => levels,
+    /// Strict serializability is linearizability of whole transactions, and that search does not need unique values.
+    /// Returns its report if that settles the request.
+    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Report> {
+        let budget = Budget { time: deadline.remaining(), ..settings.budget };
+        let mut report = super::named("multi-register")?.judge(run, &Settings { budget, ..settings.clone() });
+        let is_exact = self.request(settings) == Levels::of(Level::StrictSerializable);
+        let conclusion = match report.verdict {
+            Verdict::Valid => "strict-serializable, which implies every other level",
+            Verdict::Invalid if is_exact => "not strict-serializable",
+            _ => return None,
         };
-        let found = check_requested(&read.history, asked, Limits { until: deadline.at() }, settings.certify);
-        if found.committed == 0 {
-            return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
-        }
-        if settings.certify
-            && let Err(refuted) = confirm(read, &found, asked, deadline)
-        {
-            let mut report = Report::unknown(name, Class::Infrastructure, "The verifier refutes what was found.");
-            report.explanation.push(refuted);
-            return report;
-        }
-        let names = |levels: Vec<Level>| words::list(&levels.iter().map(|l| l.name()).collect::<Vec<_>>(), 9);
-        let committed = words::count(found.committed, "transaction");
-        let are = if found.committed == 1 { "is" } else { "are" };
-        let broken: Vec<Level> = asked.iter().filter(|level| found.violated.has(*level)).collect();
-        let open: Vec<Level> = asked.iter().filter(|level| !found.holds.has(*level)).collect();
-        let mut report = match (&broken[..], &open[..]) {
-            ([], []) if !read.history.shows_something() => Report::silent(name),
-            ([], []) => Report::valid(name, format!("{committed} {are} {}.", names(asked.weakest()))),
-            ([], _) => {
-                let why = match found.doubt {
-                    Some(Doubt::OutOfTime) => "there was no time left",
-                    Some(Doubt::NoTimes) => "the history doesn't tell what was over before what",
-                    _ => "the order of some writes can't be told",
-                };
-                let summary = format!("It is not known whether {committed} {are} {}: {why}.", names(open));
-                let mut report = Report::unknown(name, Class::Inconclusive, summary);
-                if found.doubt == Some(Doubt::OutOfTime) {
-                    report.give_up(crate::wgl::Limit::Time);
-                }
-                report
-            }
-            (broken, _) => {
-                let worst =
-                    found.anomalies.iter().find(|anomaly| broken.iter().any(|l| l.implied().has(anomaly.level())));
-                let shown =
-                    worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.about(), worst.name()));
-                Report::invalid(name, format!("{committed} {are} not {}{shown}.", names(broken.to_vec())))
-            }
-        };
-        let strongest = found.holds.strongest();
-        let held = if strongest.is_empty() { "none".to_string() } else { names(strongest) };
-        let violated = found.violated.weakest();
-        if !violated.is_empty() {
-            report
-                .explanation
-                .push(format!("Strongest that holds: {held}. Weakest that is violated: {}.", names(violated)));
-        }
-        tell(operation, read, &found.anomalies, asked, &mut report);
-        report.tables.push(table(&found));
-        report.cover_operations(found.committed);
-        report.figure("transactions", found.committed as f64);
-        report.figure("micro_operations", read.history.micro_operations() as f64);
-        for anomaly in &found.anomalies {
-            report
-                .figure(format!("anomalies_{}", anomaly.name().to_lowercase().replace('-', "_")), anomaly.count as f64);
-        }
+        let summary = std::mem::replace(&mut report.summary, format!("The transactions are {conclusion}."));
         report
+            .explanation
+            .insert(0, format!("Values repeat, so the history was checked for linearizability. {summary}"));
+        Some(Report { checker: self.name().into(), ..report })
     }
 }
 
-/// The same transactions on registers that held `nil` at first, which stands for what nobody wrote, instead of what is
-/// given.
-fn from_nil<'o>(
-    operations: &'o [Operation],
-    initial: &Initial,
-) -> Result<Cow<'o, [Operation]>, duress_transactions::Unfit> {
-    if !matches!(initial, Initial::Given(_)) {
-        return Ok(Cow::Borrowed(operations));
-    }
-    let mut operations = operations.to_vec();
-    for (at, operation) in operations.iter_mut().enumerate() {
-        let held = initial.of(operation.op.key.as_ref()).cloned().map_or(Initial::Usual, Initial::Given);
-        let happened = operation.outcome == Outcome::Ok && operation.result.as_ref().is_some_and(|said| !said.is_nil());
-        let said = if happened { operation.result.as_mut() } else { Some(&mut operation.op.value) };
-        let Some(Value::Vector(steps)) = said else { continue };
-        for step in steps {
-            let Value::Vector(step) = step else { continue };
-            let [Value::Keyword(what) | Value::Text(what), key, value] = &mut step[..] else { continue };
-            let Some(first) = held.of(Some(key)).filter(|first| !first.is_nil()) else { continue };
-            match (matches!(what.as_str(), "r" | "read"), value) {
-                (true, value) if value == first => *value = Value::Nil,
-                (true, value) if value.is_nil() && happened => *value = first.clone(),
-                (false, value) if value == first => {
-                    let why = format!("it writes {first}, which was there at first: who read it can't be told");
-                    return Err(duress_transactions::Unfit { operation: at, why });
-                }
-                _ => {}
-            }
-        }
-    }
-    Ok(Cow::Owned(operations))
+/// Whether the `multi-register` model reads an operation as this one does. It has no commit timestamps, and takes
+/// `[:read k nil]` for a read with an unknown result.
+fn is_linearizable_input(operation: &Operation) -> bool {
+    let steps = operation.result.as_ref().unwrap_or(&operation.op.value).as_sequence().unwrap_or_default();
+    let is_ambiguous = |step: &Value| matches!(step.as_sequence(), Some([Value::Keyword(verb) | Value::Text(verb), _, Value::Nil]) if verb == "read");
+    operation.committed.is_none() && !(operation.outcome == Outcome::Ok && steps.iter().any(is_ambiguous))
+}
+
+fn unfit(name: &str, run: &Run<'_>, error: &Unfit) -> Report {
+    Report::unfit(name, &run.operations[error.operation].invoked.place(), &error.why)
+}
+
+/// Checks the transactions that were read from `run`.
+fn check(
+    name: &str,
+    read: Read<'_>,
+    run: &Run<'_>,
+    request: Levels,
+    settings: &Settings,
+    deadline: Deadline,
+) -> Report {
+    let skipped = read.skipped().first().map(|first| {
+        let (count, first) = (words::count(read.skipped().len(), "operation"), &run.operations[*first]);
+        format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.place())
+    });
+    let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);
+    let mut report = report::check(name, read, &operation, request, settings, deadline);
+    report.explanation.extend(skipped);
+    report
 }
 
 /// The operation that a transaction is.
@@ -292,77 +254,7 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<(Report, 
     let deadline = Deadline::after(settings.budget.time);
     let read = read_numbers(history, kind).ok()?;
     let operation = |transaction: u32| Cow::Owned(history.operation(transaction as usize));
-    let report = judge.report_of(&read, &operation, settings, deadline);
+    let report = report::check(name, read, &operation, judge.request(settings), settings, deadline);
     let told = report.core.iter().map(|at| history.operation(*at)).collect();
     Some((report, told))
-}
-
-/// Has all that was found confirmed by the small checker.
-fn confirm(
-    read: &Read<'_>,
-    found: &duress_transactions::Report,
-    asked: Levels,
-    deadline: Deadline,
-) -> Result<(), String> {
-    for level in asked.iter().filter(|level| found.holds.has(*level)) {
-        read.history.verify_level(level, deadline.at()).map_err(|refuted| format!("{level}: {}", refuted.0))?;
-    }
-    for anomaly in &found.anomalies {
-        verify(&read.history, anomaly).map_err(|refuted| format!("{}: {}", anomaly.name(), refuted.0))?;
-    }
-    let Some(order) = &found.order else { return Ok(()) };
-    replay(&read.history, order).map_err(|refuted| format!("the serial order: {}", refuted.0))?;
-    if found.holds.has(Level::StrictSerializable) {
-        in_time(&read.history, order).map_err(|refuted| format!("the serial order: {}", refuted.0))?;
-    }
-    Ok(())
-}
-
-/// Tells anomalies, those first that violate what was asked for.
-fn tell(operation: &Told<'_>, read: &Read<'_>, anomalies: &[Anomaly], asked: Levels, report: &mut Report) {
-    let place = |transaction: u32| super::judgements::lines(&operation(transaction));
-    let words = |transaction: u32| written(&operation(transaction));
-    let story = Story::new(read, &place, &words);
-    let counts = |anomaly: &&Anomaly| asked.iter().any(|level| level.implied().has(anomaly.level()));
-    let (first, rest): (Vec<&Anomaly>, Vec<&Anomaly>) = anomalies.iter().partition(counts);
-    for (number, anomaly) in first.iter().chain(&rest).enumerate() {
-        let told = story.tell(anomaly);
-        if number >= TOLD {
-            report.explanation.push(told.headline);
-            continue;
-        }
-        report.explanation.push(format!("{}; violates {}", told.headline, anomaly.level()));
-        report.explanation.extend(told.lines.into_iter().map(|line| format!("  {line}")));
-        if number == 0 && !first.is_empty() {
-            report.drawing = story.draw(anomaly).map(|(nodes, edges)| Drawing { nodes, edges });
-            report.core = told.transactions.iter().map(|transaction| *transaction as usize).collect();
-        }
-    }
-}
-
-/// What a transaction did: its result, or what was asked of it.
-fn written(operation: &Operation) -> String {
-    const LONGEST: usize = 100;
-    let text = operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
-    let who = format!("process {}", operation.process.0);
-    match text.char_indices().nth(LONGEST) {
-        Some((end, _)) => format!("{who}, {}…", &text[..end]),
-        None => format!("{who}, {text}"),
-    }
-}
-
-fn table(found: &duress_transactions::Report) -> Table {
-    let row = |level: Level| {
-        let word = match (found.holds.has(level), found.violated.has(level)) {
-            (true, _) => "holds",
-            (_, true) => "violated",
-            _ => "not known",
-        };
-        vec![level.name().to_string(), word.to_string(), level.about().to_string()]
-    };
-    Table {
-        title: "Isolation levels".into(),
-        columns: ["level", "", "what it promises"].map(String::from).to_vec(),
-        rows: Level::ALL.into_iter().map(row).collect(),
-    }
 }

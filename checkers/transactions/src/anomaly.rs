@@ -245,7 +245,7 @@ pub enum Evidence {
         /// The key.
         key: u32,
     },
-    /// Transactions that don't go together; without any one of them the others would.
+    /// Transactions that no order explains. The set is minimal unless minimizing it ran out of time.
     Together(Vec<u32>),
 }
 

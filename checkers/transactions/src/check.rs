@@ -8,7 +8,7 @@ use crate::components::{Clock, Components};
 use crate::cycles::{Close, Cycle, EFFORT, OutOfTime, Shape, Tangle, Walk};
 use crate::facts::{Dependencies, Facts, Lasting};
 use crate::graph::{Graph, Mask, Why};
-use crate::history::{History, Kind, NONE};
+use crate::history::{History, Kind};
 use crate::justify;
 use crate::level::{Level, Levels, Order};
 use crate::orders::{self, Answer, Rule};
@@ -20,6 +20,32 @@ use crate::weak::{self, Outcome, View};
 pub struct Limits {
     /// When to stop. What isn't decided by then is neither held nor violated.
     pub until: Option<Instant>,
+}
+
+/// The time and memory that a check may use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bounds {
+    pub(crate) until: Option<Instant>,
+    /// Bytes for the search for a version order, which is the only part that needs more than linear memory.
+    pub(crate) memory: usize,
+}
+
+impl Bounds {
+    pub(crate) fn passed(self) -> bool {
+        self.until.is_some_and(|until| Instant::now() >= until)
+    }
+
+    /// The same bounds, ending after `time` at the latest.
+    pub(crate) fn within(self, time: Duration) -> Bounds {
+        let end = Instant::now() + time;
+        Bounds { until: Some(self.until.map_or(end, |until| until.min(end))), ..self }
+    }
+}
+
+impl From<Limits> for Bounds {
+    fn from(limits: Limits) -> Bounds {
+        Bounds { until: limits.until, memory: 1 << 30 }
+    }
 }
 
 /// What a history shows.
@@ -47,7 +73,7 @@ pub enum Doubt {
     OutOfTime,
     /// The history doesn't tell what was over before what.
     NoTimes,
-    /// The order of some writes isn't known.
+    /// The search for an order of the writes exceeded its memory budget.
     Unordered,
 }
 
@@ -69,19 +95,18 @@ const MIN_SURVEY_TIME: Duration = Duration::from_millis(250);
 
 /// Decides the `requested` levels with the whole budget. A short history is then checked against all other levels,
 /// for a tenth as long again.
-pub fn check_requested(history: &History, requested: Levels, limits: Limits, certify: bool) -> Report {
+pub(crate) fn check_requested(history: &History, requested: Levels, bounds: Bounds, certify: bool) -> Report {
     let start = Instant::now();
-    let answer = check_levels(history, requested, limits, certify);
+    let answer = check_within(history, requested, bounds, certify);
     let decided = |report: &Report| report.holds.or(report.violated);
     let out_of_time = |report: &Report| report.doubt == Some(Doubt::OutOfTime);
     if decided(&answer) == Levels::ALL || out_of_time(&answer) || history.micro_operations() > MAX_SURVEY_STEPS {
         return answer;
     }
-    let allowed = Instant::now() + (start.elapsed() / 10).max(MIN_SURVEY_TIME);
-    let until = limits.until.map_or(allowed, |until| until.min(allowed));
-    let survey = check(history, Limits { until: Some(until) }, certify);
+    let bounds = bounds.within((start.elapsed() / 10).max(MIN_SURVEY_TIME));
+    let survey = check_within(history, Levels::ALL, bounds, certify);
     // After the deadline, the survey's counterexamples may be less minimal than those of the answer.
-    let in_time = !out_of_time(&survey) && Instant::now() < until;
+    let in_time = !out_of_time(&survey) && !bounds.passed();
     if in_time && decided(&survey).or(decided(&answer)) == decided(&survey) {
         Report { doubt: answer.doubt, ..survey }
     } else {
@@ -91,6 +116,10 @@ pub fn check_requested(history: &History, requested: Levels, limits: Limits, cer
 
 /// Checks a history against some levels. What is cheap to know is told of the others, too.
 pub fn check_levels(history: &History, asked: Levels, limits: Limits, certify: bool) -> Report {
+    check_within(history, asked, limits.into(), certify)
+}
+
+pub(crate) fn check_within(history: &History, asked: Levels, limits: Bounds, certify: bool) -> Report {
     let facts = Facts::new(history);
     let mut check = Check { facts: &facts, asked, report: Report::default(), limits, effort: EFFORT };
     check.report.committed = facts.committed.iter().filter(|committed| **committed).count();
@@ -113,7 +142,7 @@ struct Check<'f, 'h> {
     facts: &'f Facts<'h>,
     asked: Levels,
     report: Report,
-    limits: Limits,
+    limits: Bounds,
     effort: u64,
 }
 
@@ -143,13 +172,7 @@ impl Check<'_, '_> {
             true => Graph::new(facts.nodes(), &Dependencies(facts)),
             false => Graph::new(facts.nodes(), &Lasting(facts)),
         };
-        let mut begins: Vec<u32> = history.transactions.iter().map(|transaction| transaction.invoked).collect();
-        let mut ends: Vec<u32> = history.transactions.iter().map(|transaction| transaction.completed).collect();
-        for at in (0..history.len()).filter(|at| !facts.committed[*at]) {
-            (begins[at], ends[at]) = (0, NONE);
-        }
-        begins.resize(facts.nodes(), 0);
-        ends.resize(facts.nodes(), NONE);
+        let (begins, ends) = facts.times();
         let clock = Clock { begins: &begins, ends: &ends };
         let timed = Some(clock).filter(|_| history.timed);
         let reasons = ALL.and(Why::Session);
@@ -169,7 +192,8 @@ impl Check<'_, '_> {
             // What mostly is so is asked first: then nothing that is worse than a write skew needs a look.
             let snapshots = whole && tangle.keeps_snapshots(history.timed)?;
             let orders = [Order::Free, Order::Session, Order::RealTime];
-            for order in orders.into_iter().take(if history.timed { 3 } else { 2 }) {
+            let needed = self.asked.iter().map(Level::order).max().unwrap_or(Order::Free);
+            for order in orders.into_iter().take(if history.timed { 3 } else { 2 }).filter(|order| *order <= needed) {
                 self.shapes(&tangle, order, snapshots, whole)?;
             }
         }
@@ -293,7 +317,9 @@ impl Check<'_, '_> {
                     let components = Components::new(&graph, weak::EVERY, None);
                     let starts = components.entangled(&graph, weak::EVERY, None);
                     let here = |start: u32, node: u32| (start == node).then_some(Close::Here);
-                    let cycle = Walk::new(&graph, weak::EVERY, &starts, &mut self.effort).shortest(here);
+                    let cycle = Walk::new(&graph, weak::EVERY, &starts, &mut self.effort)
+                        .until(self.limits.until)
+                        .shortest(here);
                     Evidence::Cycle(justify::links(self.facts, &forced, &cycle.unwrap_or_default()))
                 }
             };
@@ -324,7 +350,7 @@ impl Check<'_, '_> {
             {
                 continue;
             }
-            match orders::decide(facts, rule, level.order(), self.limits.until) {
+            match orders::decide(facts, rule, level.order(), self.limits) {
                 Answer::Holds(order) => {
                     self.holds(level);
                     if certify && rule == Rule::Serial && self.report.order.is_none() {
@@ -332,15 +358,13 @@ impl Check<'_, '_> {
                     }
                 }
                 Answer::Fails(core) => {
-                    let evidence = part::smallest(facts.history, core, rule, level.order(), self.limits.until);
+                    let evidence = part::smallest(facts.history, core, rule, level.order(), self.limits);
                     self.violates(level);
                     let (order, evidence) = (level.order(), Evidence::Together(evidence));
                     self.report.anomalies.push(Anomaly { phenomenon, order, count: 1, evidence });
                 }
-                Answer::Open if self.limits.until.is_some_and(|until| Instant::now() >= until) => {
-                    return Err(OutOfTime);
-                }
-                Answer::Open => {}
+                Answer::OutOfTime => return Err(OutOfTime),
+                Answer::OutOfMemory => {}
             }
         }
         Ok(())
@@ -353,7 +377,10 @@ impl Check<'_, '_> {
         edges.retain(|(.., why)| *why != Why::Write);
         let graph = Graph::new(self.facts.history.len(), &edges);
         let arrives = |_: u32, node: u32| (node == to).then_some(Close::Here);
-        Walk::new(&graph, weak::EVERY, &[from], &mut self.effort).shortest(arrives).unwrap_or_default()
+        Walk::new(&graph, weak::EVERY, &[from], &mut self.effort)
+            .until(self.limits.until)
+            .shortest(arrives)
+            .unwrap_or_default()
     }
 }
 

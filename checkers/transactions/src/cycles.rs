@@ -11,6 +11,7 @@ use crate::components::{Clock, Components};
 use crate::graph::{Graph, Mask, Why};
 use crate::history::NONE;
 use crate::level::Order;
+use crate::weak::Deadline;
 
 /// Kinds of cycles, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -228,13 +229,13 @@ impl Tangle {
                 let either = |start: u32, node: u32| {
                     (node | 1 == start | 1).then_some(Close::Here).or_else(|| in_time(start, node))
                 };
-                Walk::new(&self.layers(), reasons, &starts, effort).shortest(either)
+                Walk::new(&self.layers(), reasons, &starts, effort).until(self.until).shortest(either)
             }
             Shape::Nonadjacent => {
                 let starts: Vec<u32> = group.iter().flat_map(|node| [node * 2, node * 2 + 1]).collect();
-                Walk::new(&self.apart, reasons, &starts, effort).shortest(same)
+                Walk::new(&self.apart, reasons, &starts, effort).until(self.until).shortest(same)
             }
-            _ => Walk::new(&self.graph, reasons, group, effort).shortest(same),
+            _ => Walk::new(&self.graph, reasons, group, effort).until(self.until).shortest(same),
         };
         let origin = |node: u32| self.origin[if halved { node / 2 } else { node } as usize];
         found.map(|cycle| cycle.into_iter().map(|(node, why)| (origin(node), why)).collect())
@@ -276,12 +277,18 @@ pub(crate) struct Walk<'a> {
     /// By whom each node was reached and why, and in which search.
     from: Vec<(u32, Why, u32)>,
     search: u32,
+    deadline: Deadline,
 }
 
 impl<'a> Walk<'a> {
     pub(crate) fn new(graph: &'a Graph, reasons: Mask, starts: &'a [u32], effort: &'a mut u64) -> Walk<'a> {
         let from = vec![(NONE, Why::Via, 0); graph.nodes()];
-        Walk { graph, reasons, starts, effort, from, search: 0 }
+        Walk { graph, reasons, starts, effort, from, search: 0, deadline: Deadline::new(None) }
+    }
+
+    /// After `until`, the walk settles for the first cycle that it finds.
+    pub(crate) fn until(self, until: Option<Instant>) -> Walk<'a> {
+        Walk { deadline: Deadline::new(until), ..self }
     }
 
     /// The shortest cycle through a start: tiny ones are looked for everywhere first, then any, which is made
@@ -335,6 +342,9 @@ impl<'a> Walk<'a> {
                         self.from[to as usize] = (node, edge.why(), self.search);
                         next.push(to);
                     }
+                }
+                if *self.effort > 0 && self.deadline.passed(self.graph.from(node).len()) {
+                    *self.effort = 0;
                 }
                 if limited && *self.effort == 0 {
                     return None;

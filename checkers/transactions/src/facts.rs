@@ -117,7 +117,10 @@ pub(crate) struct Facts<'h> {
     pub(crate) next: Vec<u32>,
     /// The first committed version of each key, where that is known.
     pub(crate) first: Vec<u32>,
+    /// Sorted by key.
     pub(crate) tails: Vec<Tail>,
+    /// Sorted pairs of an earlier and a later version that follow from the history's [`KeyOrder`](crate::KeyOrder).
+    pub(crate) assumed: Vec<(u32, u32)>,
     /// Each version's position in the longest list read of its key; [`NONE`] if it is in no such list.
     pub(crate) positions: Vec<u32>,
     /// Who read the longest list of each key, and so shows its order; [`NONE`] if nobody did.
@@ -140,6 +143,27 @@ impl<'h> Facts<'h> {
             NONE => self.first[touch.key as usize],
             version => self.next[version as usize],
         }
+    }
+
+    /// The versions that are assumed to be later than `version`.
+    pub(crate) fn assumed_after(&self, version: u32) -> impl Iterator<Item = u32> {
+        let rest = &self.assumed[self.assumed.partition_point(|(earlier, _)| *earlier < version)..];
+        rest.iter().take_while(move |(earlier, _)| *earlier == version).map(|(_, later)| *later)
+    }
+
+    /// The last version of `key` that a committed transaction wrote.
+    pub(crate) fn final_write(&self, transaction: u32, key: u32) -> Option<u32> {
+        let writes = self.writes.of(transaction);
+        writes.binary_search_by_key(&key, |write| write.key).ok().map(|at| writes[at].version)
+    }
+
+    /// When each node of the graph begins and ends. Only committed transactions are ordered by real time.
+    pub(crate) fn times(&self) -> (Vec<u32>, Vec<u32>) {
+        let span = |node: usize| match self.history.transactions.get(node) {
+            Some(transaction) if self.committed[node] => (transaction.invoked, transaction.completed),
+            _ => (0, NONE),
+        };
+        (0..self.nodes()).map(span).unzip()
     }
 
     /// The writer of a version, if there is one and it committed.
@@ -223,8 +247,10 @@ impl Edges for Dependencies<'_, '_> {
         for (version, next) in facts.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
             tell(facts.writer(version as u32), facts.writer(*next), Why::Write);
         }
+        self.each_assumed(&mut tell);
         for at in (0..facts.history.len() as u32).filter(|at| facts.committed[*at as usize]) {
             for read in facts.reads.of(at) {
+                facts.assumed_after(read.version).for_each(|later| tell(at, facts.writer(later), Why::Anti));
                 if read.version != NONE && facts.committed[facts.writer(read.version) as usize] {
                     tell(facts.writer(read.version), at, Why::Read);
                 }
@@ -269,6 +295,7 @@ impl Dependencies<'_, '_> {
         for (version, next) in facts.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
             tell(facts.writer(version as u32), facts.writer(*next), Why::Write);
         }
+        self.each_assumed(&mut tell);
         for at in 0..facts.history.len() as u32 {
             for source in facts.sources_of(at).iter().filter(|source| **source != NONE) {
                 tell(*source, at, Why::Read);
@@ -280,6 +307,12 @@ impl Dependencies<'_, '_> {
         }
         if sessions {
             facts.each_session(|earlier, later| tell(earlier, later, Why::Session));
+        }
+    }
+
+    fn each_assumed(&self, mut tell: impl FnMut(u32, u32, Why)) {
+        for (earlier, later) in &self.0.assumed {
+            tell(self.0.writer(*earlier), self.0.writer(*later), Why::Write);
         }
     }
 

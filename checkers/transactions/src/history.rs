@@ -3,9 +3,11 @@
 //! Keys are numbered, and so are *versions*: a version is one value that one key was given, or that
 //! somebody claims to have read of it. Who writes each value of a key at most once lets every read
 //! name its writer; everything here rests on that, and [`Builder::finish`] refuses histories that
-//! don't ([`Reused`]).
+//! don't ([`Reused`]). [`decide`](crate::decide()) handles those by trying each possible writer.
 
 use std::ops::Range;
+
+use crate::keys::KeyOrder;
 
 /// No transaction, no version: the largest number.
 pub const NONE: u32 = u32::MAX;
@@ -95,6 +97,8 @@ pub struct History {
     /// When each transaction was committed by the database's own account, larger numbers later; [`i64::MIN`]
     /// where it doesn't say. Empty if it never does.
     pub commits: Vec<i64>,
+    /// The assumption about the version order of registers.
+    pub(crate) key_order: KeyOrder,
 }
 
 impl History {
@@ -102,6 +106,11 @@ impl History {
     #[inline]
     pub fn steps(&self, transaction: u32) -> &[Step] {
         &self.steps[self.range(transaction)]
+    }
+
+    pub(crate) fn steps_mut(&mut self, transaction: u32) -> &mut [Step] {
+        let range = self.range(transaction);
+        &mut self.steps[range]
     }
 
     #[inline]
@@ -122,6 +131,21 @@ impl History {
     /// How many micro-operations there are.
     pub fn micro_operations(&self) -> usize {
         self.steps.len()
+    }
+
+    /// Whether each version was overwritten by its own transaction.
+    pub(crate) fn intermediate_versions(&self) -> Vec<bool> {
+        let mut intermediate = vec![false; self.writer.len()];
+        let mut last_writer = vec![NONE; self.keys as usize];
+        for writer in 0..self.len() as u32 {
+            for step in self.steps(writer).iter().rev() {
+                if let What::Write(version) = step.what {
+                    intermediate[version as usize] =
+                        std::mem::replace(&mut last_writer[step.key as usize], writer) == writer;
+                }
+            }
+        }
+        intermediate
     }
 
     /// Whether anything was read.
@@ -182,6 +206,7 @@ impl Builder {
             sessions: 0,
             timed,
             commits: Vec::new(),
+            key_order: KeyOrder::Unknown,
         };
         Builder { history, reused: None }
     }
@@ -263,6 +288,11 @@ impl Builder {
     /// Whether none was.
     pub fn is_empty(&self) -> bool {
         self.history.transactions.is_empty()
+    }
+
+    /// The history, in which a version may have several writes, and the first such version.
+    pub(crate) fn finish_with_repeats(self) -> (History, Option<Reused>) {
+        (self.history, self.reused)
     }
 
     /// The history; or the first value that was given to a key twice.

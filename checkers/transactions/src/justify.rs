@@ -1,6 +1,6 @@
 //! What operations show each step of a cycle.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::anomaly::{Because, Evidence, Link, Phenomenon};
 use crate::causal::Past;
@@ -15,14 +15,17 @@ use crate::weak::Forced;
 pub(crate) fn links(facts: &Facts<'_>, forced: &[Forced], cycle: &Cycle) -> Vec<Link> {
     let transactions = facts.history.len() as u32;
     let steps: Vec<(u32, Why)> = cycle.iter().copied().filter(|(node, _)| *node < transactions).collect();
+    let on_cycle: BTreeSet<u32> = steps.iter().map(|(node, _)| *node).collect();
+    let mut forced: Vec<Forced> = forced.iter().copied().filter(|forced| on_cycle.contains(&forced.from)).collect();
+    forced.sort_by_key(|forced| (forced.from, forced.to));
     let link = |(at, (from, why)): (usize, &(u32, Why))| {
         let to = steps[(at + 1) % steps.len()].0;
-        Link { from: *from, to, because: because(facts, forced, *from, to, *why) }
+        Link { from: *from, to, because: because(facts, &forced, *from, to, *why) }
     };
     steps.iter().enumerate().map(link).collect()
 }
 
-/// Why one transaction comes before another, if it does so for a reason of this kind.
+/// Why one transaction comes before another, if it does so for a reason of this kind. `forced` is sorted by its ends.
 fn because(facts: &Facts<'_>, forced: &[Forced], from: u32, to: u32, why: Why) -> Because {
     let found = match why {
         Why::Write | Why::Via => overwrote(facts, from, to),
@@ -31,7 +34,7 @@ fn because(facts: &Facts<'_>, forced: &[Forced], from: u32, to: u32, why: Why) -
         Why::Session => Some(Because::Session),
         Why::RealTime => Some(Because::RealTime),
         Why::Forced => {
-            let same = forced.iter().find(|forced| (forced.from, forced.to) == (from, to));
+            let same = forced.get(forced.partition_point(|forced| (forced.from, forced.to) < (from, to)));
             same.map(|forced| Because::Forced { by: forced.by, version: forced.version })
         }
     };
@@ -42,6 +45,10 @@ fn because(facts: &Facts<'_>, forced: &[Forced], from: u32, to: u32, why: Why) -
 fn overwrote(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
     facts.history.steps(from).iter().find_map(|step| {
         let What::Write(earlier) = step.what else { return None };
+        if let Some(later) = facts.assumed_after(earlier).find(|later| facts.writer(*later) == to) {
+            let was_read = facts.reads.of(to).iter().any(|read| read.version == earlier);
+            return Some(Because::Overwrote { earlier, later, seen_by: if was_read { to } else { NONE } });
+        }
         let next = facts.next[earlier as usize];
         let later = match next {
             NONE => in_tail(facts, step.key, earlier, to)?,
@@ -73,6 +80,9 @@ fn read(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
 
 fn missed(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
     facts.reads.of(from).iter().find_map(|read| {
+        if let Some(missed) = facts.assumed_after(read.version).find(|later| facts.writer(*later) == to) {
+            return Some(Because::Missed { seen: read.version, missed });
+        }
         let missed = match facts.after(*read) {
             NONE => in_tail(facts, read.key, read.version, to)?,
             next => Some(next).filter(|next| facts.writer(*next) == to)?,
@@ -83,8 +93,10 @@ fn missed(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
 
 /// The version that a transaction left in a key's tail, if that comes after another version.
 fn in_tail(facts: &Facts<'_>, key: u32, after: u32, writer: u32) -> Option<u32> {
-    let tail = facts.tails.iter().find(|tail| tail.key == key && tail.after == after)?;
-    tail.versions.iter().copied().find(|version| facts.writer(*version) == writer)
+    let tail = facts.tails.binary_search_by_key(&key, |tail| tail.key).ok();
+    let tail = tail.map(|at| &facts.tails[at]).filter(|tail| tail.after == after)?;
+    let version = facts.final_write(writer, tail.key)?;
+    (facts.positions[version as usize] == NONE).then_some(version)
 }
 
 /// What a cycle is called, and which order it needs.

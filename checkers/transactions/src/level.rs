@@ -8,6 +8,8 @@
 
 use std::fmt;
 
+use crate::rules::Rules;
+
 /// An isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -41,7 +43,8 @@ pub enum Level {
     /// Who sees a transaction sees all that it could have seen (Biswas and Enea, §2.2).
     Causal,
     /// [`Level::ConsistentView`] with sessions (Cerone, Bernardi and Gotsman, *A framework for
-    /// transactional consistency models with atomic visibility*, CONCUR 2015).
+    /// transactional consistency models with atomic visibility*, CONCUR 2015). Elle's `parallel-snapshot-isolation` has
+    /// no session order, so that name means [`Level::ConsistentView`].
     ParallelSnapshotIsolation,
     /// [`Level::SnapshotIsolation`] with sessions.
     SessionSnapshotIsolation,
@@ -101,7 +104,7 @@ impl Level {
             SessionMonotonicAtomicView => "strong-session-monotonic-atomic-view",
             SessionReadAtomic => "strong-session-read-atomic",
             Causal => "causal",
-            ParallelSnapshotIsolation => "parallel-snapshot-isolation",
+            ParallelSnapshotIsolation => "strong-session-parallel-snapshot-isolation",
             SessionSnapshotIsolation => "strong-session-snapshot-isolation",
             SessionSerializable => "strong-session-serializable",
             StrongSnapshotIsolation => "strong-snapshot-isolation",
@@ -111,20 +114,25 @@ impl Level {
 
     /// The level of a name, of a short name (`si`, `rc`, …), or of another name that people use for it, as
     /// they type it: `:snapshot-isolation`, `READ COMMITTED`, `repeatable_read`.
+    ///
+    /// A model of Elle that is no [`Level`] gives the level that Elle checks for it. [`Levels::named`] knows them all.
     pub fn named(name: &str) -> Option<Level> {
-        let plain = |letter: char| if matches!(letter, ' ' | '_') { '-' } else { letter.to_ascii_lowercase() };
-        let name: String = name.trim().trim_start_matches(':').chars().map(plain).collect();
+        let name = normalize(name);
         Some(match name.as_str() {
             "ru" | "pl-1" => ReadUncommitted,
-            "rc" | "pl-2" => ReadCommitted,
+            "rc" | "pl-2" | "monotonic-view" | "pl-2l" | "monotonic-snapshot-read" | "pl-msr" => ReadCommitted,
             "cs" | "pl-cs" => CursorStability,
             "mav" => MonotonicAtomicView,
-            "ra" => ReadAtomic,
-            "pl-2+" | "forward-consistent-view" => ConsistentView,
+            "ra" | "causal-cerone" | "prefix" => ReadAtomic,
+            "pl-2+" | "forward-consistent-view" | "pl-fcv" | "update-serializable" | "pl-3u" => ConsistentView,
+            "parallel-snapshot-isolation" | "psi" | "parallel-si" => ConsistentView,
             "si" | "pl-si" | "snapshot" => SnapshotIsolation,
             "ser" | "pl-3" | "repeatable-read" | "rr" | "pl-2.99" | "serialisable" => Serializable,
-            "cc" | "causal-cerone" | "causal-consistency" | "transactional-causal-consistency" => Causal,
-            "psi" | "parallel-si" => ParallelSnapshotIsolation,
+            "conflict-serializable" | "view-serializable" | "1sr" => Serializable,
+            "cc" | "causal-consistency" | "transactional-causal-consistency" => Causal,
+            "strong-session-psi" => ParallelSnapshotIsolation,
+            "session-serializable" | "sequential" => SessionSerializable,
+            "linearizable" => StrictSerializable,
             "strong-session-si" => SessionSnapshotIsolation,
             "strong-session-ser" => SessionSerializable,
             "strong-si" => StrongSnapshotIsolation,
@@ -208,38 +216,59 @@ impl Level {
     }
 }
 
+/// A name in lower case, with hyphens and without a leading colon.
+pub(crate) fn normalize(name: &str) -> String {
+    let plain = |letter: char| if matches!(letter, ' ' | '_') { '-' } else { letter.to_ascii_lowercase() };
+    name.trim().trim_start_matches(':').chars().map(plain).collect()
+}
+
 impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-/// A set of levels.
+/// A set of levels. As a request to [`decide`](crate::decide()) it can also carry further rules: see
+/// [`Levels::named`], [`Levels::prohibiting`], [`Levels::allowing`] and [`Levels::assuming`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Levels(u32);
+pub struct Levels {
+    bits: u32,
+    pub(crate) rules: Rules,
+}
+
+impl FromIterator<Level> for Levels {
+    fn from_iter<I: IntoIterator<Item = Level>>(levels: I) -> Levels {
+        levels.into_iter().map(Levels::of).fold(Levels::default(), Levels::or)
+    }
+}
 
 impl Levels {
     /// Every level.
-    pub const ALL: Levels = Levels((1 << Level::ALL.len()) - 1);
+    pub const ALL: Levels = Levels { bits: (1 << Level::ALL.len()) - 1, rules: Rules::NONE };
 
     /// Just one.
     pub const fn of(level: Level) -> Levels {
-        Levels(1 << level as u8)
+        Levels { bits: 1 << level as u8, rules: Rules::NONE }
     }
 
-    /// Whether there is none.
+    /// No level, and these rules.
+    pub(crate) const fn only(rules: Rules) -> Levels {
+        Levels { bits: 0, rules }
+    }
+
+    /// Whether there is no level and no rule.
     pub const fn is_empty(self) -> bool {
-        self.0 == 0
+        self.bits == 0 && self.rules.is_empty()
     }
 
     /// Whether a level is in it.
     pub const fn has(self, level: Level) -> bool {
-        self.0 & (1 << level as u8) != 0
+        self.bits & (1 << level as u8) != 0
     }
 
     /// Those of both.
     pub const fn or(self, other: Levels) -> Levels {
-        Levels(self.0 | other.0)
+        Levels { bits: self.bits | other.bits, rules: self.rules.or(other.rules) }
     }
 
     /// Its levels.

@@ -74,5 +74,5 @@ pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<
         };
         builder.end(Transaction { session, end, invoked: *invoked, completed });
     }
-    Ok(Read { history: builder.finish()?, names: Names::Numbers { keys: &history.keys, values }, sets: false })
+    Ok(Read::new(builder.finish()?, Names::Numbers { keys: &history.keys, values }))
 }

@@ -1,12 +1,16 @@
 //! Parts of histories: some transactions alone, and what they read of each other. If these can't be put in
 //! order, neither can the whole.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use crate::check::Bounds;
 use crate::facts::Facts;
 use crate::history::{Builder, History, NONE, What};
 use crate::level::Order;
 use crate::orders::{Answer, Rule, decide};
+
+/// The verdict is known before its counterexample is minimized, which gets this long or half of the time left.
+const MAX_SHRINK_TIME: Duration = Duration::from_secs(10);
 
 /// Some transactions of a history, in ascending order. What they read of others is left out.
 fn part(history: &History, transactions: &[u32]) -> Option<History> {
@@ -52,31 +56,29 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
         }
         builder.end(history.transactions[*transaction as usize]);
     }
-    builder.finish().ok()
+    let mut part = builder.finish().ok()?;
+    part.key_order = history.key_order;
+    Some(part)
 }
 
 /// As few transactions as were found in time that can't be put in order: some of these, or, if there are
 /// none, of all.
-pub(crate) fn smallest(
-    history: &History,
-    among: Vec<u32>,
-    rule: Rule,
-    order: Order,
-    until: Option<Instant>,
-) -> Vec<u32> {
+pub(crate) fn smallest(history: &History, among: Vec<u32>, rule: Rule, order: Order, bounds: Bounds) -> Vec<u32> {
+    let left = bounds.until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()));
+    let bounds = bounds.within(MAX_SHRINK_TIME.min(left / 2));
     let fails = |transactions: &[u32]| {
         let Some(part) = part(history, transactions) else { return false };
         let facts = Facts::new(&part);
-        matches!(decide(&facts, rule, order, until), Answer::Fails(_))
+        matches!(decide(&facts, rule, order, bounds), Answer::Fails(_))
     };
     let all = || (0..history.len() as u32).collect::<Vec<u32>>();
-    let mut core = if among.is_empty() || !fails(&among) { all() } else { among };
+    let mut core = if among.is_empty() || bounds.passed() || !fails(&among) { all() } else { among };
     let mut size = core.len().div_ceil(2).max(1);
     loop {
         let mut from = 0;
         let before = core.len();
         while from < core.len() && core.len() > 1 {
-            if until.is_some_and(|until| Instant::now() >= until) {
+            if bounds.passed() {
                 return core;
             }
             let to = (from + size).min(core.len());

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-use duress_history::{Operation, Outcome, Value, transactions};
+use duress_history::{Function, Operation, Outcome, Value, transactions};
 
 use crate::history::{Builder, End, History, Kind, NONE, Reused, Transaction, What};
 
@@ -30,6 +30,10 @@ pub struct Read<'h> {
     pub(crate) names: Names<'h>,
     /// Whether registers stand for elements of sets: their keys are `[element set]`.
     pub(crate) sets: bool,
+    /// Set while a value has several writes, or a write restores the initial value: the versions that equal the initial
+    /// value of their key.
+    pub(crate) repeats: Option<Vec<u32>>,
+    skipped: Vec<usize>,
 }
 
 /// What the numbers of keys and versions stand for.
@@ -41,7 +45,31 @@ pub(crate) enum Names<'h> {
     Numbers { keys: &'h [u32], values: Vec<u32> },
 }
 
-impl Read<'_> {
+impl Names<'_> {
+    /// Names a new version, which has the same value as `version`.
+    pub(crate) fn repeat(&mut self, version: u32) {
+        match self {
+            Names::Values { values, .. } => values.push(values[version as usize]),
+            Names::Numbers { values, .. } => values.push(values[version as usize]),
+        }
+    }
+}
+
+impl<'h> Read<'h> {
+    pub(crate) fn new(history: History, names: Names<'h>) -> Read<'h> {
+        Read { history, names, sets: false, repeats: None, skipped: Vec::new() }
+    }
+
+    /// Whether a key is given the same value twice, or its initial value.
+    pub fn has_repeats(&self) -> bool {
+        self.repeats.is_some()
+    }
+
+    /// The operations that are not transactions and carry no data, such as an `:init`. They count as aborted.
+    pub fn skipped(&self) -> &[usize] {
+        &self.skipped
+    }
+
     /// The same of what [`sets`](crate::sets) has told as registers.
     pub fn of_sets(self) -> Self {
         Read { sets: true, ..self }
@@ -135,7 +163,37 @@ impl<'h> Numbers<'h> {
     }
 }
 
-struct Reader<'h> {
+/// The initial value of a register, by object and key; `None` is `nil`.
+type Initial<'a> = dyn Fn(Option<&Value>, &Value) -> Option<Value> + 'a;
+
+/// The verb, key and value of a micro-operation. `[:r k]` is short for `[:r k nil]`.
+pub(crate) fn parts(micro: &Value) -> Option<(&str, &Value, &Value)> {
+    static NIL: Value = Value::Nil;
+    match micro.as_sequence()? {
+        [Value::Keyword(what) | Value::Text(what), key, value] => Some((what, key, value)),
+        [Value::Keyword(what) | Value::Text(what), key] if what == "r" || what == "read" => Some((what, key, &NIL)),
+        _ => None,
+    }
+}
+
+/// Whether an operation is no transaction and neither writes nor returns data, such as an `:init`.
+pub(crate) fn is_bystander(operation: &Operation) -> bool {
+    let is_status = |result: &Value| matches!(result, Value::Nil | Value::Bool(_) | Value::Keyword(_) | Value::Text(_));
+    let function = &operation.op.f;
+    *function != Function::Txn
+        && !function.reads()
+        && !matches!(function, Function::Write | Function::Put)
+        && function.name() != "delete"
+        && operation.op.value.is_nil()
+        && operation.result.as_ref().is_none_or(is_status)
+}
+
+struct Reader<'h, 'a> {
+    initial: &'a Initial<'a>,
+    /// The initial value of each key.
+    initials: Vec<Value>,
+    /// Written versions that equal the initial value of their key.
+    restoring: Vec<u32>,
     builder: Builder,
     kind: Kind,
     objects: Numbers<'h>,
@@ -154,7 +212,7 @@ enum Micro<'h> {
     Write(&'h Value, &'h Value),
 }
 
-impl<'h> Reader<'h> {
+impl<'h> Reader<'h, '_> {
     fn key(&mut self, object: Option<&'h Value>, key: &'h Value) -> u32 {
         let object_number = match object {
             None => 0,
@@ -167,6 +225,7 @@ impl<'h> Reader<'h> {
         self.known_keys.of(object_number, key, || {
             keys.push((object, key));
             longest.push((0, 0));
+            self.initials.push((self.initial)(object, key).unwrap_or(Value::Nil));
             builder.key()
         })
     }
@@ -181,8 +240,8 @@ impl<'h> Reader<'h> {
     }
 
     fn micro(&self, micro: &'h Value) -> Result<Micro<'h>, String> {
-        if let Some([Value::Keyword(what) | Value::Text(what), key, value]) = micro.as_sequence() {
-            match (what.as_str(), self.kind) {
+        if let Some((what, key, value)) = parts(micro) {
+            match (what, self.kind) {
                 ("r" | "read", _) => return Ok(Micro::Read(key, value)),
                 ("append", Kind::ListAppend) | ("w" | "write", Kind::Register) => return Ok(Micro::Write(key, value)),
                 _ => {}
@@ -250,12 +309,12 @@ impl<'h> Reader<'h> {
         let silent = committed && operation.result.as_ref().is_none_or(Value::is_nil);
         for micro in told {
             match self.micro(micro)? {
-                Micro::Write(_, Value::Nil) if self.kind == Kind::Register => {
-                    return Err("it writes nil, which is what a register holds before the first write".into());
-                }
                 Micro::Write(key, value) => {
                     let key = self.key(operation.op.key.as_ref(), key);
                     let version = self.version(key, value);
+                    if self.kind == Kind::Register && *value == self.initials[key as usize] {
+                        self.restoring.push(version);
+                    }
                     self.builder.step(key, What::Write(version));
                 }
                 Micro::Read(_, Value::Nil) if silent => {
@@ -266,7 +325,9 @@ impl<'h> Reader<'h> {
                     match (committed, self.kind, value) {
                         (false, ..) => self.builder.step(key, What::Unseen),
                         (true, Kind::ListAppend, list) => self.list(key, list)?,
-                        (true, Kind::Register, Value::Nil) => self.builder.step(key, What::Read(NONE)),
+                        (true, Kind::Register, value) if *value == self.initials[key as usize] => {
+                            self.builder.step(key, What::Read(NONE));
+                        }
                         (true, Kind::Register, value) => {
                             let version = self.version(key, value);
                             self.builder.step(key, What::Read(version));
@@ -282,7 +343,39 @@ impl<'h> Reader<'h> {
 /// Reads operations as transactions. `timed`: whether their moments tell the order of real time.
 /// O(micro-operations and elements read).
 pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<Read<'h>, Unfit> {
+    let (read, reused) = number(operations, kind, timed, &|_, _| None)?;
+    if let Some(version) = read.repeats.as_ref().and_then(|restoring| restoring.first()) {
+        let why = "it writes nil, which is what a register holds before the first write".into();
+        return Err(Unfit { operation: read.history.writer[*version as usize] as usize, why });
+    }
+    let Some(Reused { version, first, again }) = reused else { return Ok(read) };
+    let (value, line) = (short(&read.value(version)), operations[first as usize].invoked.line);
+    let why = format!("it writes {value} to a key that the transaction of line {line} already wrote it to");
+    Err(Unfit { operation: again as usize, why })
+}
+
+/// [`read()`] for histories that may write a value to a key more than once, which only [`decide`](crate::decide()) can
+/// check. `initial` gives the initial value of a register by object and key; `None` is `nil`.
+pub fn read_any<'h>(
+    operations: &'h [Operation],
+    kind: Kind,
+    timed: bool,
+    initial: &Initial<'_>,
+) -> Result<Read<'h>, Unfit> {
+    number(operations, kind, timed, initial).map(|(read, _)| read)
+}
+
+fn number<'h>(
+    operations: &'h [Operation],
+    kind: Kind,
+    timed: bool,
+    initial: &Initial<'_>,
+) -> Result<(Read<'h>, Option<Reused>), Unfit> {
+    let mut skipped = Vec::new();
     let mut reader = Reader {
+        initial,
+        initials: Vec::new(),
+        restoring: Vec::new(),
         builder: Builder::new(kind, timed),
         kind,
         objects: Numbers::new(),
@@ -295,13 +388,19 @@ pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<
     let mut sessions: HashMap<u64, u32> = HashMap::new();
     for (at, operation) in operations.iter().enumerate() {
         let unfit = |why: String| Unfit { operation: at, why };
-        reader.operation(operation).map_err(unfit)?;
+        let is_skipped = is_bystander(operation);
+        if is_skipped {
+            skipped.push(at);
+        } else {
+            reader.operation(operation).map_err(unfit)?;
+        }
         let next = sessions.len() as u32;
         let session = *sessions.entry(operation.process.0).or_insert(next);
         let moment = |index: u64| u32::try_from(index).ok().filter(|index| *index != NONE);
         let too_long = || unfit("the history has more than four thousand million entries".into());
         let invoked = moment(operation.invoked.index).ok_or_else(too_long)?;
         let (end, completed) = match (operation.outcome, operation.completed) {
+            _ if is_skipped => (End::Aborted, NONE),
             (Outcome::Ok, Some(end)) => (End::Committed, moment(end.index).ok_or_else(too_long)?),
             (Outcome::Ok, None) => (End::Committed, NONE),
             (Outcome::Fail, _) => (End::Aborted, NONE),
@@ -312,19 +411,10 @@ pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<
         }
         reader.builder.end(Transaction { session, end, invoked, completed });
     }
-    let Reader { builder, keys, values, .. } = reader;
-    match builder.finish() {
-        Ok(history) => Ok(Read { history, names: Names::Values { keys, values }, sets: false }),
-        Err(Reused { version, first, again }) => {
-            let (value, line) = (values[version as usize], operations[first as usize].invoked.line);
-            let why = format!(
-                "it writes {} to a key that the transaction of line {line} wrote it to already: who read it \
-                 can't be told, so each value may be written once",
-                short(value)
-            );
-            Err(Unfit { operation: again as usize, why })
-        }
-    }
+    let Reader { builder, keys, values, restoring, .. } = reader;
+    let (history, reused) = builder.finish_with_repeats();
+    let repeats = (reused.is_some() || !restoring.is_empty()).then_some(restoring);
+    Ok((Read { repeats, skipped, ..Read::new(history, Names::Values { keys, values }) }, reused))
 }
 
 /// A value, cut to what fits a sentence.

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use duress_history::{Operation, Outcome, Value};
 
-use crate::read::{Unfit, short};
+use crate::read::{Unfit, is_bystander, parts, short};
 
 /// No more micro-operations are made of a history.
 const MOST: usize = 100_000_000;
@@ -21,8 +21,8 @@ enum Micro<'h> {
 
 fn micro(step: &Value) -> Result<Micro<'_>, String> {
     let known = || format!("{} is neither [:r key #{{values}}] nor [:add key value]", short(step));
-    let Some([Value::Keyword(what) | Value::Text(what), key, value]) = step.as_sequence() else { return Err(known()) };
-    match (what.as_str(), value) {
+    let Some((what, key, value)) = parts(step) else { return Err(known()) };
+    match (what, value) {
         ("add", value) => Ok(Micro::Add(key, value)),
         ("r" | "read", Value::Nil) => Ok(Micro::Read(key, None)),
         ("r" | "read", set) => set.as_elements().map(|elements| Micro::Read(key, Some(elements))).ok_or_else(known),
@@ -32,6 +32,9 @@ fn micro(step: &Value) -> Result<Micro<'_>, String> {
 
 /// What an operation did, as far as it says so.
 fn steps(operation: &Operation) -> Result<Vec<Micro<'_>>, String> {
+    if is_bystander(operation) {
+        return Ok(Vec::new());
+    }
     let told = operation.result.as_ref().filter(|result| operation.outcome == Outcome::Ok && !result.is_nil());
     let steps = told.unwrap_or(&operation.op.value).as_sequence().ok_or("its value is no list of micro-operations")?;
     let steps: Vec<Micro<'_>> = steps.iter().map(micro).collect::<Result<_, _>>()?;
@@ -65,6 +68,10 @@ pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, Unfit> {
     let mut made = 0;
     let mut told = Vec::with_capacity(operations.len());
     for (at, (operation, steps)) in operations.iter().zip(all).enumerate() {
+        if is_bystander(operation) {
+            told.push(operation.clone());
+            continue;
+        }
         let register = |verb, key: &Value, element: &Value, value| {
             Value::Vector(vec![Value::keyword(verb), Value::Vector(vec![element.clone(), key.clone()]), value])
         };

@@ -1,9 +1,12 @@
 //! Anomalies in words: who the transactions are, and what each of them shows.
 
+use std::collections::BTreeMap;
+
 use duress_history::Value;
 
 use crate::anomaly::{Anomaly, Because, Evidence, Link, Phenomenon};
 use crate::history::{Kind, NONE};
+use crate::keys::KeyOrder;
 use crate::read::{Read, short};
 
 /// From which transaction of a drawing to which something leads, and why.
@@ -116,10 +119,16 @@ impl<'a, 'h> Story<'a, 'h> {
             Evidence::Pair { first, .. } => vec![*first],
             Evidence::Together(transactions) => transactions.clone(),
         };
-        let others: Vec<u32> = transactions.iter().copied().filter(|other| !numbered.contains(other)).collect();
-        numbered.extend(others);
+        let mut places: BTreeMap<u32, usize> =
+            numbered.iter().copied().enumerate().rev().map(|(at, it)| (it, at)).collect();
+        for transaction in &transactions {
+            places.entry(*transaction).or_insert_with(|| {
+                numbered.push(*transaction);
+                numbered.len() - 1
+            });
+        }
         let name = |transaction: u32| {
-            let place = numbered.iter().position(|other| *other == transaction);
+            let place = places.get(&transaction);
             place.map_or_else(|| "nobody".to_string(), |place| format!("T{}", place + 1))
         };
         let mut lines: Vec<String> = Vec::new();
@@ -145,7 +154,7 @@ impl<'a, 'h> Story<'a, 'h> {
             Evidence::Pair { first, second, key } => {
                 lines.push(format!("- {}", self.pair(anomaly.phenomenon, *first, *second, *key, &name)));
             }
-            Evidence::Together(_) => lines.push("- without any one of them the others would go together".into()),
+            Evidence::Together(_) => lines.push("- no order of their writes explains all of their reads".into()),
         }
         let times = match anomaly.count {
             1 => String::new(),
@@ -172,6 +181,7 @@ impl<'a, 'h> Story<'a, 'h> {
             Because::Overwrote { earlier, later, seen_by } => {
                 let (write, earlier) = (self.write(later), self.value(earlier));
                 let shown = match seen_by {
+                    NONE if self.read.history.key_order != KeyOrder::Unknown => "the assumed key order requires".into(),
                     NONE => "their commit timestamps say".to_string(),
                     reader => format!("{} shows", name(reader)),
                 };
@@ -202,6 +212,9 @@ impl<'a, 'h> Story<'a, 'h> {
     fn pair(&self, what: Phenomenon, first: u32, second: u32, key: u32, name: &dyn Fn(u32) -> String) -> String {
         let (first, second, key) = (name(first), name(second), self.key(key));
         match what {
+            Phenomenon::IncompatibleOrder if self.read.history.kind == Kind::Register => {
+                format!("{second} read the initial state of {key} after {first} had read or written a later version")
+            }
             Phenomenon::IncompatibleOrder => {
                 format!(
                     "what {first} read of {key} is neither the beginning nor the end of what {second} read or appended"

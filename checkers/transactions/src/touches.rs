@@ -46,6 +46,7 @@ impl<'h> Facts<'h> {
             tails: Vec::new(),
             positions: Vec::new(),
             witness: Vec::new(),
+            assumed: Vec::new(),
             anomalies: Vec::new(),
         };
         let longest = longest(history);
@@ -70,6 +71,7 @@ impl<'h> Facts<'h> {
         if history.kind == Kind::Register {
             overwriters.dedup();
             facts.anomalies.extend(overwrites::write_cycle(&facts, &overwriters));
+            crate::keys::assume(&mut facts);
         }
         facts
     }
@@ -328,6 +330,7 @@ impl Pass<'_, '_> {
                 tail.updater = version;
             }
         }
+        tails.sort_unstable_by_key(|tail| tail.key);
         for mut tail in tails {
             if tail.versions.len() > 1 && !self.by_commits(&mut tail.versions) {
                 self.facts.tails.push(tail);

@@ -4,6 +4,7 @@
 mod views;
 
 use std::collections::HashMap;
+use std::time::Instant;
 
 use crate::anomaly::{Anomaly, Because, Evidence, Link, Phenomenon};
 use crate::history::{End, History, Kind, NONE, Step, What};
@@ -37,25 +38,43 @@ fn writers<'h>(history: &'h History, steps: &'h [Step]) -> impl Iterator<Item = 
 /// Confirms that transactions show an anomaly. O(n) for what transactions of unknown outcome take part in,
 /// else in the steps of those that are named.
 pub fn verify(history: &History, anomaly: &Anomaly) -> Shown {
-    let checker = Checker { history };
+    let confirmed = verify_within(history, anomaly, None)?;
+    require(confirmed, || "the counterexample has too many transactions to confirm".into())
+}
+
+/// The most transactions whose version orders are enumerated.
+const MAX_PERMUTED: usize = 8;
+
+/// The most transactions whose schedules are searched. It bounds the depth of the recursion.
+const MAX_SCHEDULED: usize = 500;
+
+fn passed(until: Option<Instant>) -> bool {
+    until.is_some_and(|until| Instant::now() >= until)
+}
+
+/// [`verify`] with a deadline. `Ok(false)` if the deadline passed or the counterexample is too large to confirm.
+pub fn verify_within(history: &History, anomaly: &Anomaly, until: Option<Instant>) -> Result<bool, Refuted> {
+    let checker = Checker { history, until };
     match &anomaly.evidence {
-        Evidence::Cycle(links) => checker.cycle(anomaly, links),
-        Evidence::Read { reader, version } => checker.read(anomaly.phenomenon, *reader, *version),
-        Evidence::Pair { first, second, key } => checker.pair(anomaly.phenomenon, *first, *second, *key),
+        Evidence::Cycle(links) => checker.cycle(anomaly, links)?,
+        Evidence::Read { reader, version } => checker.read(anomaly.phenomenon, *reader, *version)?,
+        Evidence::Pair { first, second, key } => checker.pair(anomaly.phenomenon, *first, *second, *key)?,
         Evidence::Together(transactions) if anomaly.phenomenon == Phenomenon::NoVersionOrder => {
-            require(transactions.len() <= 8, || {
-                format!("{} transactions are too many to confirm", transactions.len())
-            })?;
+            if transactions.len() > MAX_PERMUTED {
+                return Ok(false);
+            }
             let mut order = transactions.clone();
-            require(!checker.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())
+            require(!checker.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())?;
         }
+        Evidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
         Evidence::Together(transactions) => {
             let snapshots = anomaly.phenomenon == Phenomenon::NoSnapshots;
-            let mut stage = Stage::new(history, transactions, snapshots, anomaly.order);
+            let mut stage = Stage { until, ..Stage::new(history, transactions, snapshots, anomaly.order) };
             require(!stage.runs(0), || "there is an order after all".into())?;
-            require(stage.effort > 0, || format!("{} transactions are too many to confirm", transactions.len()))
+            return Ok(stage.effort > 0);
         }
     }
+    Ok(!passed(until))
 }
 
 /// Tries every order of some transactions; what they read of others doesn't count.
@@ -70,21 +89,34 @@ struct Stage<'h> {
     writers: HashMap<u32, Vec<u32>>,
     /// How many more steps are tried.
     effort: u32,
+    until: Option<Instant>,
 }
 
 impl<'h> Stage<'h> {
     fn new(history: &'h History, transactions: &'h [u32], snapshots: bool, order: Order) -> Stage<'h> {
         let done = vec![0; transactions.len()];
-        Stage { history, transactions, snapshots, order, done, writers: HashMap::new(), effort: 20_000_000 }
+        Stage {
+            history,
+            transactions,
+            snapshots,
+            order,
+            done,
+            writers: HashMap::new(),
+            effort: 20_000_000,
+            until: None,
+        }
     }
 
     /// Whether those that are left can run.
     fn runs(&mut self, committed: usize) -> bool {
-        self.effort = self.effort.saturating_sub(1);
+        self.effort = if passed(self.until) { 0 } else { self.effort.saturating_sub(1) };
         if committed == self.transactions.len() || self.effort == 0 {
             return committed == self.transactions.len();
         }
         for at in 0..self.transactions.len() {
+            if self.effort == 0 {
+                break;
+            }
             let begins = self.done[at] == 0;
             let commits = self.done[at] == 1 || (begins && !self.snapshots);
             if self.done[at] == 2 || (begins && !self.may_begin(at)) {
@@ -216,13 +248,14 @@ pub fn in_time(history: &History, order: &[u32]) -> Shown {
 
 struct Checker<'h> {
     history: &'h History,
+    until: Option<Instant>,
 }
 
 impl Checker<'_> {
     /// Whether some order of the writes leaves nobody without anything of those whom he depends on.
     fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order) -> bool {
         if from == order.len() {
-            return self.nothing_missed(order, sessions);
+            return !passed(self.until) && self.nothing_missed(order, sessions);
         }
         (from..order.len()).any(|at| {
             order.swap(from, at);
@@ -347,6 +380,9 @@ impl Checker<'_> {
     fn cycle(&self, anomaly: &Anomaly, links: &[Link]) -> Shown {
         require(!links.is_empty(), || "the cycle is empty".into())?;
         for (at, link) in links.iter().enumerate() {
+            if passed(self.until) {
+                return Ok(());
+            }
             let next = links[(at + 1) % links.len()];
             require(link.to == next.from, || format!("{link:?} doesn't lead to {next:?}"))?;
             require(self.took_effect(link.from), || format!("{} was not committed", link.from))?;

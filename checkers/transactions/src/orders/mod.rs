@@ -19,8 +19,7 @@ mod rehearse;
 mod saturate;
 mod search;
 
-use std::time::Instant;
-
+use crate::check::Bounds;
 use crate::facts::Facts;
 use crate::level::Order;
 
@@ -46,26 +45,32 @@ pub(crate) enum Answer {
     Holds(Vec<u32>),
     /// There is none, not even of these transactions alone.
     Fails(Vec<u32>),
-    /// It could not be decided within the bounds.
-    Open,
+    /// The deadline passed.
+    OutOfTime,
+    /// The undecided pairs of writes exceed the memory budget.
+    OutOfMemory,
 }
 
 /// Decides whether there is an order. O(n log n) where nothing gets stuck; beyond that it takes memory
-/// quadratic in the transactions, up to a bound.
-pub(crate) fn decide(facts: &Facts<'_>, rule: Rule, order: Order, until: Option<Instant>) -> Answer {
-    let mut puzzle = Puzzle::new(facts, rule, order);
-    let Some(rehearsed) = rehearse::rehearse(&puzzle) else { return Answer::Fails(Vec::new()) };
-    if rehearsed.proven {
-        return Answer::Holds(puzzle.transactions(&rehearsed.order));
+/// quadratic in the transactions, if the budget has that much.
+pub(crate) fn decide(facts: &Facts<'_>, rule: Rule, order: Order, bounds: Bounds) -> Answer {
+    let (Ok(answer) | Err(answer)) = stages(Puzzle::new(facts, rule, order), bounds);
+    answer
+}
+
+/// Runs the three stages. `Err` is an answer that came before the last stage.
+fn stages(mut puzzle: Puzzle<'_, '_>, bounds: Bounds) -> Result<Answer, Answer> {
+    let guess = |puzzle: &Puzzle<'_, '_>| match rehearse::rehearse(puzzle, bounds.until)? {
+        rehearsed if rehearsed.proven => Err(Answer::Holds(puzzle.transactions(&rehearsed.order))),
+        rehearsed => Ok(rehearsed.order),
+    };
+    guess(&puzzle)?;
+    let undecided = saturate::saturate(&mut puzzle, bounds)?;
+    let order = guess(&puzzle)?;
+    let count = undecided.as_ref().map_or(puzzle.open(), |pairs| pairs.len() as u64);
+    if count.saturating_mul(search::BYTES_PER_PAIR) > bounds.memory as u64 {
+        return Err(Answer::OutOfMemory);
     }
-    match saturate::saturate(&mut puzzle, until) {
-        saturate::Outcome::Contradiction(core) => return Answer::Fails(core),
-        saturate::Outcome::TooLarge => return Answer::Open,
-        saturate::Outcome::Fine => {}
-    }
-    let Some(rehearsed) = rehearse::rehearse(&puzzle) else { return Answer::Fails(Vec::new()) };
-    if rehearsed.proven {
-        return Answer::Holds(puzzle.transactions(&rehearsed.order));
-    }
-    search::search(&puzzle, &rehearsed.order, until)
+    let pairs = undecided.unwrap_or_else(|| puzzle.pairs().collect());
+    Ok(search::search(&puzzle, &pairs, &order, bounds.until))
 }

@@ -145,19 +145,22 @@ impl<'f, 'h> Puzzle<'f, 'h> {
     }
 
     /// Every pair of writes of which the order is open.
-    pub(crate) fn pairs(&self) -> Vec<Pair> {
-        let mut pairs = Vec::new();
-        for tail in &self.facts.tails {
-            for (at, first) in tail.versions.iter().enumerate() {
-                let one = self.facts.writer(*first);
-                pairs.extend(tail.versions[at + 1..].iter().map(|second| Pair {
-                    one,
-                    other: self.facts.writer(*second),
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = Pair> + use<'f, 'h> {
+        let facts = self.facts;
+        facts.tails.iter().flat_map(move |tail| {
+            tail.versions.iter().enumerate().flat_map(move |(at, first)| {
+                tail.versions[at + 1..].iter().map(move |second| Pair {
+                    one: facts.writer(*first),
+                    other: facts.writer(*second),
                     versions: (*first, *second),
-                }));
-            }
-        }
-        pairs
+                })
+            })
+        })
+    }
+
+    /// The nodes that stand for all writers of a key. Their edges lead only to transactions.
+    pub(crate) fn proxies(&self) -> std::ops::Range<u32> {
+        self.begin(self.facts.history.len() as u32)..self.begin(self.facts.nodes() as u32)
     }
 
     /// How many of these there are.

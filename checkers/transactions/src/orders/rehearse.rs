@@ -3,13 +3,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::time::Instant;
 
 use crate::components::Components;
 use crate::graph::{Graph, Mask, Why};
 use crate::history::NONE;
+use crate::weak::Deadline;
 
-use super::Rule;
 use super::puzzle::Puzzle;
+use super::{Answer, Rule};
 
 /// An order of all nodes.
 pub(super) struct Rehearsed {
@@ -39,13 +41,14 @@ struct Stage<'p, 'f, 'h> {
     ready: BinaryHeap<Reverse<(u64, u32)>>,
 }
 
-/// Rehearses; `None` if what is known contradicts itself.
-pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>) -> Option<Rehearsed> {
+/// Rehearses. Fails if the known edges have a cycle, or at the deadline.
+pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>, until: Option<Instant>) -> Result<Rehearsed, Answer> {
+    let mut deadline = Deadline::new(until);
     let facts = puzzle.facts;
     let graph = puzzle.graph();
     let components = Components::new(&graph, Mask::of(&[Why::Forced]), None);
     if components.cycles > 0 {
-        return None;
+        return Err(Answer::Fails(Vec::new()));
     }
     drop(components);
     let mut before = vec![0u32; puzzle.nodes];
@@ -67,12 +70,20 @@ pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>) -> Option<Rehearsed> {
         stage.ready.push(Reverse((hints[node as usize], node)));
     }
     let mut proven = true;
+    // Every node that has ever had to wait, once.
+    let (mut blocked, mut was_blocked) = (BinaryHeap::new(), vec![false; puzzle.nodes]);
     while order.len() < puzzle.nodes {
+        if deadline.passed(16) {
+            return Err(Answer::OutOfTime);
+        }
         let node = match stage.ready.pop() {
             Some(Reverse((_, node))) if done[node as usize] => continue,
             Some(Reverse((_, node))) => {
                 if let Some(key) = stage.obstacle(node) {
                     stage.waiting[key as usize].push(node);
+                    if !std::mem::replace(&mut was_blocked[node as usize], true) {
+                        blocked.push(Reverse((hints[node as usize], node)));
+                    }
                     continue;
                 }
                 node
@@ -80,8 +91,8 @@ pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>) -> Option<Rehearsed> {
             None => {
                 // Everybody waits for somebody: the earliest one is pushed.
                 proven = false;
-                let all = stage.waiting.iter().flatten().filter(|node| !done[**node as usize]);
-                *all.min_by_key(|node| hints[**node as usize])?
+                let mut earliest = std::iter::from_fn(|| blocked.pop()).map(|Reverse((_, node))| node);
+                earliest.find(|node| !done[*node as usize]).ok_or(Answer::Fails(Vec::new()))?
             }
         };
         done[node as usize] = true;
@@ -89,7 +100,7 @@ pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>) -> Option<Rehearsed> {
         stage.run(node, &hints);
         release(&graph, node, &mut before, |next| stage.ready.push(Reverse((hints[next as usize], next))));
     }
-    Some(Rehearsed { order, proven })
+    Ok(Rehearsed { order, proven })
 }
 
 fn release(graph: &Graph, node: u32, before: &mut [u32], mut ready: impl FnMut(u32)) {

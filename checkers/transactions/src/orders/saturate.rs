@@ -4,56 +4,59 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use crate::check::Bounds;
 use crate::components::Components;
-use crate::graph::{Mask, Why};
+use crate::graph::{Graph, Mask, Why};
 use crate::history::NONE;
+use crate::weak::Deadline;
 
+use super::Answer;
 use super::puzzle::{Pair, Puzzle};
 
-/// How large the matrix may be, in bytes.
-const MATRIX: usize = 512 << 20;
-
-/// How many pairs may be open.
-const PAIRS: u64 = 8_000_000;
-
-/// What came out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
-    /// All that follows has been added to the puzzle.
-    Fine,
-    /// Both orders of a pair are ruled out, by these transactions.
-    Contradiction(Vec<u32>),
-    /// There are too many transactions or pairs, or there was no time.
-    TooLarge,
-}
-
-/// Who reaches whom.
+/// Reachability between transactions. Real-time moments have rows but no columns, and proxies have neither: a history
+/// with many keys has several times more proxies than transactions.
 struct Matrix {
     words: usize,
     bits: Vec<u64>,
 }
 
 impl Matrix {
-    /// `None` if what is known contradicts itself. O(edges × nodes / 64).
-    fn new(puzzle: &Puzzle<'_, '_>) -> Option<Matrix> {
-        let graph = puzzle.graph();
-        let components = Components::new(&graph, Mask::of(&[Why::Forced]), None);
-        if components.cycles > 0 {
-            return None;
-        }
-        let words = puzzle.nodes.div_ceil(64);
-        let mut bits = vec![0u64; words * puzzle.nodes];
-        for node in components.order().into_iter().rev() {
-            let (place, bit) = (node as usize * words, 1 << (node % 64));
+    /// The number of rows, and of words in each.
+    fn shape(puzzle: &Puzzle<'_, '_>) -> (usize, usize) {
+        let proxies = puzzle.proxies();
+        (puzzle.nodes - proxies.len(), (proxies.start as usize).div_ceil(64))
+    }
+
+    /// `order` is a topological order of `graph`. O(edges × transactions / 64).
+    fn new(puzzle: &Puzzle<'_, '_>, graph: &Graph, order: &[u32], deadline: &mut Deadline) -> Result<Matrix, Answer> {
+        let ((rows, words), proxies) = (Matrix::shape(puzzle), puzzle.proxies());
+        let row = |node: u32| {
+            let first = (node as usize - if node < proxies.start { 0 } else { proxies.len() }) * words;
+            first..first + words
+        };
+        let mut bits = vec![0u64; rows * words];
+        let mut reached = vec![0u64; words];
+        for node in order.iter().rev().copied().filter(|node| !proxies.contains(node)) {
+            reached.fill(0);
             for edge in graph.from(node) {
-                let from = edge.to() as usize * words;
-                for word in 0..words {
-                    bits[place + word] |= bits[from + word];
+                let targets =
+                    if proxies.contains(&edge.to()) { graph.from(edge.to()) } else { std::slice::from_ref(edge) };
+                for to in targets.iter().map(|edge| edge.to()) {
+                    let is_new = to >= proxies.start || reached[to as usize / 64] & (1 << (to % 64)) == 0;
+                    if deadline.passed(if is_new { words } else { 0 }) {
+                        return Err(Answer::OutOfTime);
+                    }
+                    if is_new {
+                        reached.iter_mut().zip(&bits[row(to)]).for_each(|(own, other)| *own |= *other);
+                    }
                 }
             }
-            bits[place + node as usize / 64] |= bit;
+            if node < proxies.start {
+                reached[node as usize / 64] |= 1 << (node % 64);
+            }
+            bits[row(node)].copy_from_slice(&reached);
         }
-        Some(Matrix { words, bits })
+        Ok(Matrix { words, bits })
     }
 
     #[inline]
@@ -73,61 +76,68 @@ fn ruled_out(puzzle: &Puzzle<'_, '_>, matrix: &Matrix, one: u32, version: u32, o
     closing
 }
 
-/// Adds all that follows.
-pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, until: Option<Instant>) -> Outcome {
-    if puzzle.open() > PAIRS || puzzle.nodes.div_ceil(64) * 8 * puzzle.nodes > MATRIX {
-        return Outcome::TooLarge;
-    }
-    let mut pairs = puzzle.pairs();
-    // For each round: how many edges there were before it, and which edges came with which pair.
+/// Adds all edges that follow to the puzzle, and returns the pairs that stay undecided. `None` if the matrix would
+/// exceed the memory budget, so that no pair was examined.
+pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, bounds: Bounds) -> Result<Option<Vec<Pair>>, Answer> {
+    let (rows, words) = Matrix::shape(puzzle);
+    let Some(spare) = bounds.memory.checked_sub(rows.saturating_mul(words * 8)) else { return Ok(None) };
+    let mut deadline = Deadline::new(bounds.until);
+    // The first round streams the pairs, because it usually decides nearly all of them.
+    let mut pairs: Box<dyn Iterator<Item = Pair>> = Box::new(puzzle.pairs());
     let mut reasons: Vec<Reason> = Vec::new();
     let known = puzzle.edges.len();
     loop {
-        if until.is_some_and(|until| Instant::now() >= until) {
-            return Outcome::TooLarge;
+        let graph = puzzle.graph();
+        let components = Components::new(&graph, Mask::of(&[Why::Forced]), None);
+        if components.cycles > 0 {
+            return Err(Answer::Fails(explain(puzzle, known, &reasons, None, bounds.until)));
         }
-        let Some(matrix) = Matrix::new(puzzle) else {
-            return Outcome::Contradiction(explain(puzzle, known, &reasons, None, until));
-        };
+        let matrix = Matrix::new(puzzle, &graph, &components.order(), &mut deadline)?;
         let before = puzzle.edges.len();
-        let mut contradiction = None;
-        pairs.retain(|pair| {
-            let Pair { one, other, versions } = *pair;
+        let (mut undecided, mut edges) = (Vec::new(), Vec::new());
+        for pair in pairs {
+            let Pair { one, other, versions } = pair;
+            if deadline.passed(puzzle.readers(versions.0).len() + puzzle.readers(versions.1).len()) {
+                return Err(Answer::OutOfTime);
+            }
+            if size_of_val(&undecided[..]) + size_of_val(&reasons[..]) + (before + edges.len()) * BYTES_PER_EDGE > spare
+            {
+                return Err(Answer::OutOfMemory);
+            }
             let first = ruled_out(puzzle, &matrix, one, versions.0, other);
             let second = ruled_out(puzzle, &matrix, other, versions.1, one);
             let (closing, (earlier, version, later)) = match (first, second) {
-                (None, None) => return true,
+                (None, None) => {
+                    undecided.push(pair);
+                    continue;
+                }
                 (Some(first), Some(second)) => {
-                    contradiction.get_or_insert((first, second));
-                    return true;
+                    return Err(Answer::Fails(explain(puzzle, known, &reasons, Some((first, second)), bounds.until)));
                 }
                 (Some(closing), None) => (closing, (other, versions.1, one)),
                 (None, Some(closing)) => (closing, (one, versions.0, other)),
             };
-            let from = puzzle.edges.len();
-            let mut edges = std::mem::take(&mut puzzle.edges);
+            let from = before + edges.len();
             puzzle.follows(earlier, version, later, |from, to, lasting| {
                 // What is known already says nothing new.
                 if lasting && !matrix.reaches(from, to) {
                     edges.push((from, to));
                 }
             });
-            puzzle.edges = edges;
-            if puzzle.edges.len() > from {
+            if before + edges.len() > from {
                 reasons.push(Reason { from, before, closing });
             }
-            false
-        });
-        if let Some(both) = contradiction {
-            // What this round added is not needed for it.
-            puzzle.edges.truncate(before);
-            return Outcome::Contradiction(explain(puzzle, known, &reasons, Some(both), until));
         }
-        if puzzle.edges.len() == before {
-            return Outcome::Fine;
+        if edges.is_empty() {
+            return Ok(Some(undecided));
         }
+        puzzle.edges.extend(edges);
+        pairs = Box::new(undecided.into_iter());
     }
 }
+
+/// An edge in the puzzle's list and in its graph.
+const BYTES_PER_EDGE: usize = 12;
 
 /// Why edges were added: the other order would have closed a cycle with this edge, through edges that were
 /// there before.

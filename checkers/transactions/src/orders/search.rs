@@ -13,6 +13,10 @@ use batsat::{Callbacks, Lit, Solver, SolverInterface, Theory, TheoryArg, Var, lb
 use super::puzzle::{Pair, Puzzle};
 use super::{Answer, Rule};
 use crate::history::NONE;
+use crate::weak::Deadline;
+
+/// An estimate of the memory for one pair: its variable in the solver, and its edges.
+pub(super) const BYTES_PER_PAIR: u64 = 128;
 
 /// No literal: the edge is there whatever is decided.
 const ALWAYS: u32 = u32::MAX;
@@ -63,7 +67,7 @@ struct Acyclic<'p, 'f, 'h> {
     search: u32,
     /// As how many-th each pair was decided.
     decided: Vec<usize>,
-    until: Option<Instant>,
+    deadline: Deadline,
     ended: Rc<Cell<Ended>>,
 }
 
@@ -72,12 +76,24 @@ fn code(literal: Lit) -> u32 {
 }
 
 impl Acyclic<'_, '_, '_> {
+    /// Accounts for `work`, and ends the search if the deadline has passed.
+    fn is_late(&mut self, work: usize) -> bool {
+        if self.ended.get() == Ended::No && self.deadline.passed(work) {
+            self.ended.set(Ended::Late);
+        }
+        self.ended.get() != Ended::No
+    }
+
     /// Adds an edge; the literals of a cycle if it closes one.
     fn add(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
         if from == to {
             return Err(vec![literal]);
         }
         if self.place[from as usize] > self.place[to as usize] {
+            // The nodes between the two places bound the work.
+            if self.is_late((self.place[from as usize] - self.place[to as usize]) as usize) {
+                return Ok(());
+            }
             self.mend(from, to, literal)?;
         }
         self.from[from as usize].push((to, literal));
@@ -170,6 +186,9 @@ impl Acyclic<'_, '_, '_> {
             self.pairs.iter().enumerate().map(|(at, pair)| (number(pair), at as u32)).collect();
         decided.sort_unstable();
         for reader in (0..facts.history.len() as u32).filter(|reader| facts.committed[*reader as usize]) {
+            if facts.reads.of(reader).is_empty() {
+                continue;
+            }
             // All that it depends on, the nearest first.
             self.search += 1;
             self.came[reader as usize] = (reader, ALWAYS, self.search);
@@ -185,6 +204,9 @@ impl Acyclic<'_, '_, '_> {
                 }
             }
             for read in facts.reads.of(reader) {
+                if self.is_late(before.len()) {
+                    return None;
+                }
                 let source = (read.version != NONE).then(|| facts.writer(read.version));
                 let writes =
                     |other: u32| facts.writes.of(other).binary_search_by_key(&read.key, |write| write.key).is_ok();
@@ -221,6 +243,9 @@ impl Acyclic<'_, '_, '_> {
     /// Tells the solver what doesn't go together. It can't be told what contradicts itself without anything
     /// that could be taken back.
     fn refuse(&self, literals: Vec<u32>, solver: &mut TheoryArg<'_>) {
+        if self.ended.get() != Ended::No {
+            return;
+        }
         let lasting = self.levels.first().map_or(usize::MAX, |(_, seen)| *seen);
         if literals.iter().all(|code| self.decided[*code as usize / 2] < lasting) {
             self.ended.set(Ended::Refuted);
@@ -250,8 +275,7 @@ impl Theory for Acyclic<'_, '_, '_> {
 
     fn partial_check(&mut self, solver: &mut TheoryArg<'_>) {
         while let Some(literal) = solver.model().get(self.seen).copied() {
-            if self.until.is_some_and(|until| self.seen.is_multiple_of(1024) && Instant::now() >= until) {
-                self.ended.set(Ended::Late);
+            if self.is_late(16) {
                 return;
             }
             self.decided[literal.var().idx() as usize] = self.seen;
@@ -289,13 +313,12 @@ impl Theory for Acyclic<'_, '_, '_> {
 }
 
 /// Searches. `order` is one of the nodes that all known edges agree with, and a good guess.
-pub(super) fn search(puzzle: &Puzzle<'_, '_>, order: &[u32], until: Option<Instant>) -> Answer {
-    let pairs = puzzle.pairs();
+pub(super) fn search(puzzle: &Puzzle<'_, '_>, pairs: &[Pair], order: &[u32], until: Option<Instant>) -> Answer {
     let mut place = vec![0; puzzle.nodes];
     order.iter().enumerate().for_each(|(at, node)| place[*node as usize] = at as u32);
     let mut theory = Acyclic {
         puzzle,
-        pairs: &pairs,
+        pairs,
         variables: Vec::with_capacity(pairs.len()),
         place,
         from: vec![Vec::new(); puzzle.nodes],
@@ -306,7 +329,7 @@ pub(super) fn search(puzzle: &Puzzle<'_, '_>, order: &[u32], until: Option<Insta
         came: vec![(0, 0, 0); puzzle.nodes],
         search: 0,
         decided: vec![0; pairs.len()],
-        until,
+        deadline: Deadline::new(until),
         ended: Rc::new(Cell::new(Ended::No)),
     };
     for (from, to) in &puzzle.edges {
@@ -317,7 +340,10 @@ pub(super) fn search(puzzle: &Puzzle<'_, '_>, order: &[u32], until: Option<Insta
     theory.added.clear();
     let clock = Clock { until, ended: Rc::clone(&theory.ended) };
     let mut solver: Solver<Clock> = Solver::new(batsat::SolverOpts::default(), clock);
-    for pair in &pairs {
+    for pair in pairs {
+        if theory.is_late(16) {
+            return Answer::OutOfTime;
+        }
         let in_order =
             theory.place[puzzle.commit(pair.one) as usize] < theory.place[puzzle.commit(pair.other) as usize];
         theory.variables.push(solver.new_var(lbool::new(in_order), true));
@@ -327,9 +353,9 @@ pub(super) fn search(puzzle: &Puzzle<'_, '_>, order: &[u32], until: Option<Insta
     nodes.sort_unstable_by_key(|node| theory.place[*node as usize]);
     match (theory.ended.get(), result) {
         (Ended::Refuted, _) => Answer::Fails(Vec::new()),
-        (Ended::Late, _) => Answer::Open,
+        (Ended::Late, _) => Answer::OutOfTime,
         (Ended::No, result) if result == lbool::TRUE => Answer::Holds(puzzle.transactions(&nodes)),
         (Ended::No, result) if result == lbool::FALSE => Answer::Fails(Vec::new()),
-        _ => Answer::Open,
+        _ => Answer::OutOfTime,
     }
 }

@@ -18,6 +18,12 @@ impl Deadline {
         Deadline { until, credit: 0 }
     }
 
+    /// [`Deadline::spend`] for searches that have no [`Outcome`].
+    #[inline]
+    pub(crate) fn passed(&mut self, work: usize) -> bool {
+        self.spend(work).is_err()
+    }
+
     /// Accounts for one loop iteration with `work` inner steps.
     #[inline]
     pub(crate) fn spend(&mut self, work: usize) -> Result<(), Outcome> {

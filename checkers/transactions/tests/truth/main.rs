@@ -5,6 +5,7 @@ mod all;
 mod changed;
 mod oracle;
 mod random;
+mod requests;
 mod views;
 
 use duress_transactions::notation::{history, parse};

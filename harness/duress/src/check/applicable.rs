@@ -1,7 +1,7 @@
 //! Refuses options of `duress check` that none of the chosen checkers would obey.
 
 use duress_checkers::models::transactions::ISOLATION;
-use duress_checkers::transactions::{Level, Levels};
+use duress_checkers::transactions::{KeyOrder, Level, Levels};
 use duress_checkers::{Judge, Settings};
 
 use crate::exit::Failure;
@@ -21,14 +21,24 @@ pub(super) fn checks_levels(checker: &dyn Judge, levels: Levels) -> bool {
         || levels == Levels::of(Level::StrictSerializable) && LINEARIZABLE.contains(&checker.name())
 }
 
-/// Fails unless `--level` and `--permits`, where given, each reach at least one of `checkers`.
+/// Fails unless the isolation options and `--permits`, where given, each reach at least one of `checkers`.
 pub(super) fn require_obeyed(checkers: &[&dyn Judge], settings: &Settings) -> Result<(), Failure> {
     // Without a checker the verdict is unknown anyway.
     if checkers.is_empty() {
         return Ok(());
     }
+    let key_flag = match settings.isolation.key_order() {
+        KeyOrder::Unknown => None,
+        KeyOrder::WritesFollowReads => Some("--wfr-keys"),
+        KeyOrder::Sequential => Some("--sequential-keys"),
+        _ => Some("--linearizable-keys"),
+    };
+    if let Some(flag) = key_flag.filter(|_| checkers.iter().all(|one| one.name() != "rw-register")) {
+        return Err(refusal(flag, "rw-register", checkers));
+    }
     if !settings.isolation.is_empty() && !checkers.iter().any(|one| checks_levels(*one, settings.isolation)) {
-        return Err(refusal("--level", "list-append, rw-register and set-add", checkers));
+        let flag = if settings.isolation.names_anomalies() { "--anomalies or --allow" } else { "--level" };
+        return Err(refusal(flag, "list-append, rw-register and set-add", checkers));
     }
     if settings.permits.is_some() && !checkers.iter().any(|one| has_option(*one, "permits")) {
         return Err(refusal("--permits", "semaphore", checkers));

@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_checkers::Judge;
-use duress_checkers::transactions::Level;
+use duress_checkers::transactions::{Level, Levels, model_names};
 
 use self::input::Input;
 use self::output::Output;
@@ -36,6 +36,7 @@ Examples:
   duress check part.edn --excerpt                       a window cut out of a longer history
   duress check kv.edn --initial x=0,y=0                 registers that did not begin with nil
   duress check txns.edn --model list-append --level snapshot-isolation
+  duress check txns.edn --level si --allow internal     waive one anomaly
   duress check --list-models
 
 Formats are told by the text: Jepsen's and Maelstrom's EDN, history.txt and log, operation maps in
@@ -54,7 +55,8 @@ pub(crate) struct CheckArgs {
     /// List the models instead of checking anything
     #[arg(long, conflicts_with_all = [
         "paths", "model", "format", "nil_read", "failed", "keys", "map", "order", "excerpt", "max_bytes", "budget_time",
-        "budget_memory", "certify", "permits", "initial", "level", "explain", "json", "html", "junit", "sarif", "markdown",
+        "budget_memory", "certify", "permits", "initial", "level", "anomalies", "allow", "wfr_keys", "sequential_keys",
+        "linearizable_keys", "explain", "json", "html", "junit", "sarif", "markdown",
     ])]
     list_models: bool,
     #[command(flatten)]
@@ -88,6 +90,11 @@ pub(crate) fn level(name: &str) -> Result<Level, String> {
         let names: Vec<&str> = Level::ALL.iter().map(|level| level.name()).collect();
         format!("there are {}", names.join(", "))
     })
+}
+
+/// An isolation level, or any other consistency model of Elle.
+fn consistency_model(name: &str) -> Result<Levels, String> {
+    Levels::named(name).ok_or_else(|| format!("there are {}", model_names().collect::<Vec<_>>().join(", ")))
 }
 
 /// The model of a name, or what else there is.

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use duress_checkers::transactions::{Level, Levels};
+use duress_checkers::transactions::{AnomalyName, KeyOrder, Levels};
 use duress_checkers::{Budget, Initial, Judge, Settings};
 use duress_scenario::Scenario;
 
 use super::history::{self, CheckedHistory};
 use super::input::{self, Input, Reading};
-use super::{applicable, level, model};
+use super::{applicable, consistency_model, model};
 use crate::exit::Failure;
 use crate::judge::{self, Judged};
 use crate::options;
@@ -45,18 +45,60 @@ pub(super) struct Options {
     /// any if nobody knows [default: as the model says, such as nil; any for an excerpt]
     #[arg(long, value_name = "VALUE", value_parser = |text: &str| text.parse::<Initial>(), allow_negative_numbers = true)]
     initial: Option<Initial>,
-    /// Which isolation transactions must keep, for --model list-append and rw-register, such as
-    /// snapshot-isolation or read-committed; several may be given [default: strict-serializable]
-    #[arg(long, alias = "consistency-models", value_name = "LEVEL", value_delimiter = ',', value_parser = level)]
-    level: Vec<Level>,
+    #[command(flatten)]
+    isolation: Isolation,
+}
+
+// The requirements on transactions.
+#[derive(Debug, Args)]
+struct Isolation {
+    /// Isolation levels that transactions must satisfy, such as snapshot-isolation or read-committed; all of Elle's
+    /// names are accepted [default: strict-serializable]
+    #[arg(long, alias = "consistency-models", value_name = "LEVEL", value_delimiter = ',', value_parser = consistency_model)]
+    level: Vec<Levels>,
+    /// Anomalies to prohibit in addition to those of --level, such as G-single or G1c-realtime
+    #[arg(long, value_name = "ANOMALY", value_delimiter = ',', value_parser = str::parse::<AnomalyName>)]
+    anomalies: Vec<AnomalyName>,
+    /// Anomalies that do not make the history invalid, such as internal
+    #[arg(long, value_name = "ANOMALY", value_delimiter = ',', value_parser = str::parse::<AnomalyName>)]
+    allow: Vec<AnomalyName>,
+    /// For rw-register: assume that a transaction's write of a key is later than the version it read
+    #[arg(long, conflicts_with = "certify")]
+    wfr_keys: bool,
+    /// For rw-register: assume that each key is sequentially consistent
+    #[arg(long, conflicts_with = "certify")]
+    sequential_keys: bool,
+    /// For rw-register: assume that each key is linearizable
+    #[arg(long, conflicts_with = "certify")]
+    linearizable_keys: bool,
+}
+
+impl Isolation {
+    /// Empty if none of the options was given.
+    fn request(&self) -> Levels {
+        let keys = match self {
+            Isolation { linearizable_keys: true, .. } => KeyOrder::Linearizable,
+            Isolation { sequential_keys: true, .. } => KeyOrder::Sequential,
+            Isolation { wfr_keys: true, .. } => KeyOrder::WritesFollowReads,
+            _ => KeyOrder::Unknown,
+        };
+        let levels = self.level.iter().copied().fold(Levels::default(), Levels::or);
+        let levels = self.anomalies.iter().copied().fold(levels, Levels::prohibiting);
+        self.allow.iter().copied().fold(levels, Levels::allowing).assuming(keys)
+    }
 }
 
 impl Options {
     /// Whether these options check a run directory exactly as its scenario says.
     pub(super) fn follow_scenario(&self) -> bool {
-        let Options { model, reading: _, budget_time, budget_memory, certify, permits, initial, level } = self;
+        let Options { model, reading: _, budget_time, budget_memory, certify, permits, initial, isolation } = self;
         let same_budget = budget_time.is_none() && budget_memory.is_none();
-        same_budget && model.is_empty() && !certify && permits.is_none() && initial.is_none() && level.is_empty()
+        same_budget
+            && model.is_empty()
+            && !certify
+            && permits.is_none()
+            && initial.is_none()
+            && isolation.request().is_empty()
     }
 
     fn settings(&self, default: Budget) -> Settings {
@@ -68,7 +110,7 @@ impl Options {
             certify: self.certify,
             permits: self.permits,
             initial: self.initial.clone().unwrap_or(initial),
-            isolation: self.level.iter().fold(Levels::default(), |all, level| all.or(Levels::of(*level))),
+            isolation: self.isolation.request(),
         }
     }
 }

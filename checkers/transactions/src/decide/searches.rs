@@ -1,0 +1,78 @@
+//! Searches for prohibited anomalies that do not correspond to a [`Level`].
+
+use super::Undecided;
+use crate::anomaly::{Anomaly, Evidence, Phenomenon};
+use crate::check::{Bounds, Report, check_within};
+use crate::components::Clock;
+use crate::cycles::{EFFORT, OutOfTime, Shape, Tangle};
+use crate::facts::{Facts, Lasting};
+use crate::graph::Graph;
+use crate::history::History;
+use crate::justify;
+use crate::level::{Level, Levels, Order};
+use crate::rules::{Anomalies, ORDERS};
+
+/// A prohibited anomaly that is not allowed and that the levels of `report` do not rule out.
+pub(super) fn find(
+    history: &History,
+    report: &Report,
+    prohibited: Anomalies,
+    allowed: Anomalies,
+    bounds: Bounds,
+) -> Result<Option<Anomaly>, Undecided> {
+    let wanted = |phenomenon: Phenomenon, order: Order| {
+        prohibited.has(phenomenon, order)
+            && !allowed.has(phenomenon, order)
+            && !report.holds.has(phenomenon.level(order))
+    };
+    let shapes = [(Shape::Writes, Phenomenon::G0), (Shape::Dependencies, Phenomenon::G1c)];
+    let cycles = ORDERS.into_iter().flat_map(|order| shapes.map(|(shape, phenomenon)| (shape, phenomenon, order)));
+    let cycles: Vec<_> = cycles.filter(|(_, phenomenon, order)| wanted(*phenomenon, *order)).collect();
+    if !cycles.is_empty() {
+        let facts = Facts::new(history);
+        let (begins, ends) = facts.times();
+        let graph = Graph::new(history.len(), &Lasting(&facts));
+        let nodes = (0..history.len() as u32).collect();
+        let tangle = Tangle::new(&graph, nodes, Clock { begins: &begins, ends: &ends }, bounds.until);
+        for (shape, _, order) in cycles {
+            if order == Order::RealTime && !history.timed {
+                return Err(Undecided::NoTimes);
+            }
+            let groups = tangle.groups(shape, order, &|_| true).map_err(|OutOfTime| Undecided::Time)?;
+            let smallest = groups.iter().min_by_key(|group| group.len());
+            let mut effort = EFFORT;
+            let Some(cycle) = smallest.and_then(|group| tangle.smallest(group, shape, order, &mut effort)) else {
+                continue;
+            };
+            let links = justify::links(&facts, &[], &cycle);
+            let (phenomenon, order) = justify::name(&links);
+            if allowed.has(phenomenon, order) {
+                return Err(Undecided::Masked);
+            }
+            return Ok(Some(Anomaly { phenomenon, order, count: groups.len(), evidence: Evidence::Cycle(links) }));
+        }
+    }
+    let is_open = report.holds.has(Level::ReadAtomic) && !report.holds.has(Level::ConsistentView);
+    if is_open && wanted(Phenomenon::CausalityViolation, Order::Free) {
+        return causality_without_sessions(history, bounds);
+    }
+    Ok(None)
+}
+
+/// Causal consistency as in Cerone, Bernardi and Gotsman (CONCUR 2015): visibility is transitive, and sessions play no
+/// part. The history must be read atomic.
+fn causality_without_sessions(history: &History, bounds: Bounds) -> Result<Option<Anomaly>, Undecided> {
+    // The check takes time proportional to the number of sessions, so the real sessions are tried first.
+    if history.satisfies(Level::Causal, bounds.until) {
+        return Ok(None);
+    }
+    let mut detached = history.clone();
+    detached.transactions.iter_mut().zip(0..).for_each(|(transaction, own)| transaction.session = own);
+    detached.sessions = history.len() as u32;
+    let report = check_within(&detached, Levels::of(Level::Causal), bounds, false);
+    match report.anomalies.into_iter().find(|anomaly| anomaly.phenomenon == Phenomenon::CausalityViolation) {
+        Some(anomaly) => Ok(Some(Anomaly { order: Order::Free, ..anomaly })),
+        None if report.holds.has(Level::Causal) => Ok(None),
+        None => Err(Undecided::Time),
+    }
+}
