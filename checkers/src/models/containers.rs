@@ -1,10 +1,13 @@
 //! Queues, stacks, priority queues, deques and bags: what is put in is taken out once, in some order.
 
+mod packed;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use duress_history::formats::{Function, Known, Operation, Value};
 use stateright::semantics::SequentialSpec;
 
+pub use self::packed::check_packed;
 use super::object::{Call, Entries, Found, Object};
 use super::values::Values;
 use super::{cannot, monitor};

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use duress_checkers::{Budget, Results, Verdict};
-use duress_history::Outcome;
+use duress_history::formats::compact::Compact;
 use duress_history::formats::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
 
 use crate::terminal::{self, Options};
@@ -23,12 +23,12 @@ pub struct Checked<'a> {
     pub name: &'a str,
     /// How long that is, in bytes, where it is known.
     pub bytes: Option<u64>,
-    /// The history; of a long one only some operations.
+    /// The whole history; `None` if the time budget ended while it was being read.
+    pub whole: Option<&'a Compact>,
+    /// The history, with at least the operations that reports cite.
     pub history: &'a Imported,
-    /// Where those stand that reports name, if not at their own places.
+    /// The index in `history` of each cited operation, where it differs from that in `whole`.
     pub places: &'a BTreeMap<usize, usize>,
-    /// How much there is in it.
-    pub counts: Counts,
     /// How long reading took.
     pub read: Duration,
     /// What it was judged against, as long as the reports.
@@ -70,28 +70,35 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Counts a history. O(n log n).
-    pub fn of(history: &Imported) -> Counts {
-        let ended = |outcome| history.operations.iter().filter(|operation| operation.outcome == outcome).count();
-        let mut processes: Vec<_> = history.operations.iter().map(|operation| operation.process).collect();
-        processes.sort_unstable();
-        processes.dedup();
-        let mut keys: Vec<_> = history.operations.iter().filter_map(|operation| operation.op.key.as_ref()).collect();
-        keys.sort_unstable();
-        keys.dedup();
+    fn of(history: &Compact) -> Counts {
+        let (counts, sample) = (history.counts(), history.sample());
         Counts {
-            operations: history.operations.len(),
-            ok: ended(Outcome::Ok),
-            failed: ended(Outcome::Fail),
-            indeterminate: ended(Outcome::Info),
-            processes: processes.len(),
-            keys: keys.len(),
-            others: if history.format == Format::JsonLines { 0 } else { history.nemesis.len() },
+            operations: counts.operations,
+            ok: counts.ok,
+            failed: counts.failed,
+            indeterminate: counts.operations - counts.ok - counts.failed,
+            processes: counts.processes,
+            keys: counts.keys,
+            others: if sample.format == Format::JsonLines { 0 } else { sample.nemesis.len() },
         }
     }
 }
 
 impl Checked<'_> {
+    fn counts(&self) -> Counts {
+        self.whole.map(Counts::of).unwrap_or_default()
+    }
+
+    /// The results, with operations numbered as in [`Checked::history`].
+    pub(crate) fn renumbered_results(&self) -> Results {
+        let mut results = self.results.clone();
+        for report in &mut results.reports {
+            let orders = report.orders.iter_mut().flat_map(|end| end.order.iter_mut().chain([&mut end.impossible]));
+            report.core.iter_mut().chain(orders).for_each(|number| *number = self.place(*number));
+        }
+        results
+    }
+
     /// The judgement for a terminal or a pipe. `explain`: with the whole story and a timeline.
     pub fn text(&self, explain: bool, options: Options) -> String {
         let mut text = String::new();
@@ -187,7 +194,11 @@ impl Checked<'_> {
 
     /// What was read and how it was judged: a word, and a sentence.
     pub fn facts(&self) -> Vec<(&'static str, String)> {
-        let counts = self.counts;
+        let budget = ("budget", format!("{:?} and {}", self.budget.time, size(self.budget.memory_bytes as f64)));
+        if self.whole.is_none() {
+            return vec![("history", format!("{}: not read to its end", self.name)), budget];
+        }
+        let counts = self.counts();
         let keys = match counts.keys {
             0 => String::new(),
             keys => format!(" on {}", count(keys, "key")),
@@ -243,13 +254,13 @@ impl Checked<'_> {
                 format!("{}{why}; judged in {:.1?} ({})", judgement.model, judgement.took, rate(judgement.took)),
             ));
         }
-        facts.push(("budget", format!("{:?} and {}", self.budget.time, size(self.budget.memory_bytes as f64))));
+        facts.push(budget);
         facts
     }
 
     /// The judgement for programs; its fields don't change between versions but for new ones.
     pub fn json(&self) -> serde_json::Value {
-        let counts = self.counts;
+        let counts = self.counts();
         let models: Vec<_> = self
             .judgements
             .iter()
@@ -283,7 +294,7 @@ impl Checked<'_> {
         serde_json::json!({
             "history": {
                 "name": self.name,
-                "format": self.history.format.name(),
+                "format": self.whole.map_or("unknown", |_| self.history.format.name()),
                 "bytes": self.bytes,
                 "read_seconds": self.read.as_secs_f64(),
                 "independent": self.history.independent,

@@ -25,6 +25,7 @@ use std::collections::HashMap;
 
 use super::containers::{Container, ContainerOp, ContainerRet, Discipline};
 use super::object::{Entries, Found};
+use crate::wgl::Entry;
 
 /// An element: when it was put in and taken out.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +48,7 @@ struct Item {
 const NEVER: u64 = u64::MAX;
 
 /// No call.
-const NONE: u32 = u32::MAX;
+pub(super) const NONE: u32 = u32::MAX;
 
 impl Item {
     /// It was surely inside at some time.
@@ -83,7 +84,7 @@ impl History {
 }
 
 /// Elements below this many times the calls are looked up in a table.
-const SPARSITY: usize = 4;
+const SPARSITY: usize = 2;
 
 /// Judges the calls of one container. `None` if an element was put in more than once, or if calls
 /// of unknown outcome may matter.
@@ -92,7 +93,16 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
     if discipline == Discipline::Deque || !entries.iter().all(|entry| known(&entry.op)) {
         return None;
     }
-    let mut history = match read(entries)? {
+    judge_calls(discipline, entries.len(), entries.iter().cloned().enumerate())
+}
+
+/// [`judge`] for at most `count` insertions and removals, each with the index by which a contradiction names it.
+pub(super) fn judge_calls(
+    discipline: Discipline,
+    count: usize,
+    calls: impl Iterator<Item = (usize, Entry<ContainerOp, ContainerRet>)> + Clone,
+) -> Option<Found> {
+    let mut history = match read(count, calls)? {
         Ok(history) => history,
         Err(found) => return Some(found),
     };
@@ -139,11 +149,14 @@ pub(super) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Opt
     })
 }
 
-fn read(entries: &Entries<Container>) -> Option<Result<History, Found>> {
-    let mut index = Index::new(entries);
-    let mut items: Vec<Item> = Vec::with_capacity(entries.len() / 2);
+fn read(
+    count: usize,
+    calls: impl Iterator<Item = (usize, Entry<ContainerOp, ContainerRet>)> + Clone,
+) -> Option<Result<History, Found>> {
+    let mut index = Index::new(count);
+    let mut items: Vec<Item> = Vec::with_capacity(count / 2);
     let mut history = History { items: Vec::new(), empties: Vec::new(), pending_removals: Vec::new() };
-    for (at, entry) in entries.iter().enumerate() {
+    for (at, entry) in calls.clone() {
         let ContainerOp::Insert(value) = entry.op else { continue };
         let insert_to = entry.returned.as_ref().map_or(NEVER, |(end, _)| *end);
         let slot = index.slot(value);
@@ -165,7 +178,7 @@ fn read(entries: &Entries<Container>) -> Option<Result<History, Found>> {
         calls.sort_unstable();
         Some(Err(Found::Contradiction { calls, rule }))
     };
-    for (at, entry) in entries.iter().enumerate() {
+    for (at, entry) in calls {
         match (&entry.op, &entry.returned) {
             (ContainerOp::Remove, Some((end, ContainerRet::Taken(Some(value))))) => {
                 let slot = *index.slot(*value);
@@ -192,17 +205,19 @@ fn read(entries: &Entries<Container>) -> Option<Result<History, Found>> {
 }
 
 /// Which item a value is.
-struct Index {
+pub(super) struct Index {
     table: Vec<u32>,
     others: HashMap<i64, u32>,
 }
 
 impl Index {
-    fn new(entries: &Entries<Container>) -> Index {
-        Index { table: vec![NONE; entries.len() * SPARSITY + 64], others: HashMap::new() }
+    /// An index for this many calls. Every slot starts as [`NONE`].
+    pub(super) fn new(calls: usize) -> Index {
+        Index { table: vec![NONE; calls * SPARSITY + 64], others: HashMap::new() }
     }
 
-    fn slot(&mut self, value: i64) -> &mut u32 {
+    #[inline]
+    pub(super) fn slot(&mut self, value: i64) -> &mut u32 {
         match usize::try_from(value).ok().filter(|at| *at < self.table.len()) {
             Some(at) => &mut self.table[at],
             None => self.others.entry(value).or_insert(NONE),

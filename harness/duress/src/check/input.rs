@@ -2,15 +2,15 @@
 //! standard input.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use duress_history::formats::plain::{self, Part, Plain, Text};
+use duress_history::formats::compact::{self, Compact, Reopen};
 use duress_history::formats::{
     Columns, Failed, Field, Format, Imported, Keys, NilRead, Options, Order, ReadError, is_history_directory, merge,
-    open_directory, read_again, read_from,
+    open_directory,
 };
 
 use crate::exit::Failure;
@@ -188,7 +188,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
 }
 
 /// Where a history is.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Input {
     /// A run of ours.
     Run(RunDir),
@@ -200,9 +200,9 @@ pub(crate) enum Input {
 
 /// A history that was read.
 #[derive(Debug)]
-pub(crate) struct ReadHistory {
+pub(crate) struct ReadHistory<H = Imported> {
     pub(crate) name: String,
-    pub(crate) history: Imported,
+    pub(crate) history: H,
     /// How long the file is.
     pub(crate) bytes: Option<u64>,
     pub(crate) took: Duration,
@@ -247,18 +247,23 @@ impl Input {
         )))
     }
 
-    /// Reads several histories as one, in the order of their times. `kept`: the text of the only one, where it
-    /// can't be read again.
-    pub(crate) fn read_all(inputs: &[Input], reading: &Reading, kept: Kept) -> Result<ReadHistory, Failure> {
-        match (inputs, kept) {
-            ([one], None) => return one.read(reading),
-            (_, Some(Opened { name, bytes, from })) => {
-                let start = Instant::now();
-                let history = read_again(from, &reading.options()).map_err(|error| unreadable(&name, &error))?;
-                reading.require_obeyed(&name, history.format)?;
-                return Ok(ReadHistory { name, history, bytes, took: start.elapsed() });
-            }
-            _ => {}
+    /// The name by which reports refer to the input.
+    pub(super) fn name(&self) -> String {
+        self.path().map_or("standard input".to_string(), |path| path.display().to_string())
+    }
+
+    fn path(&self) -> Option<PathBuf> {
+        match self {
+            Input::Standard => None,
+            Input::File(path) => Some(path.clone()),
+            Input::Run(run) => Some(run.history()),
+        }
+    }
+
+    /// Reads one or more histories as one. Several are merged in the order of their times.
+    pub(super) fn read_all(inputs: &[Input], reading: &Reading) -> Result<ReadHistory<Compact>, Failure> {
+        if let [one] = inputs {
+            return one.read_compact(reading);
         }
         if reading.order == Some(Order::Text) {
             let message = "several histories can only be put in order by their times: leave --order text out";
@@ -274,61 +279,36 @@ impl Input {
             names.push(read.name.clone());
             histories.push((read.name, read.history));
         }
-        let history = merge(histories).map_err(Failure::Usage)?;
+        let history = merge(histories).map_err(Failure::Usage)?.into();
         Ok(ReadHistory { name: names.join(", "), history, bytes, took: start.elapsed() })
     }
 
-    /// Reads the history.
+    /// Reads the history and expands all its operations.
     pub(crate) fn read(&self, reading: &Reading) -> Result<ReadHistory, Failure> {
-        let Opened { name, bytes, from } = self.open(reading)?;
-        let start = Instant::now();
-        let history = read_from(from, &reading.options()).map_err(|error| unreadable(&name, &error))?;
-        reading.require_obeyed(&name, history.format)?;
-        Ok(ReadHistory { name, history, bytes, took: start.elapsed() })
+        let ReadHistory { name, history, bytes, took } = self.read_compact(reading)?;
+        Ok(ReadHistory { name, history: history.into_expanded(), bytes, took })
     }
 
-    /// Reads the history if it is a long one of plain registers. If not, or if that doesn't suffice, it has to
-    /// be read by other means: what can't be opened again is given back for that.
-    pub(crate) fn read_plain(&self, reading: &Reading) -> Result<(Option<(ReadHistory, Plain)>, Kept), Failure> {
-        let Opened { name, bytes, from } = self.open(reading)?;
-        let keep = !self.is_there_again();
-        let start = Instant::now();
-        let (plain, text) = plain::read(from, &reading.options(), keep).map_err(|error| unreadable(&name, &error))?;
-        let kept = keep.then(|| Opened { name: name.clone(), bytes, from: text });
-        let took = start.elapsed();
-        let long = plain.map(|plain| (ReadHistory { name, history: plain.examples.clone(), bytes, took }, plain));
-        Ok((long, kept))
-    }
-
-    /// Reads the operations on some keys of a plain history once more, if it is there again.
-    pub(crate) fn read_part(&self, reading: &Reading, plain: &Plain, keys: &[u32]) -> Option<Part> {
-        let mut again = self.is_there_again().then(|| self.open(reading).ok())??;
-        plain::on_keys(&mut again.from, &reading.options(), plain, keys)
-    }
-
-    fn open(&self, reading: &Reading) -> Result<Opened<Box<dyn Read>>, Failure> {
-        match self {
-            Input::Standard => {
-                Ok(Opened { name: "standard input".to_string(), bytes: None, from: Box::new(std::io::stdin().lock()) })
+    fn read_compact(&self, reading: &Reading) -> Result<ReadHistory<Compact>, Failure> {
+        let (name, path, start) = (self.name(), self.path(), Instant::now());
+        let open = || -> io::Result<Box<dyn Read>> {
+            match &path {
+                None => Ok(Box::new(io::stdin().lock())),
+                Some(path) if path.is_dir() => open_directory(path, reading.max_bytes),
+                Some(path) => match File::open(path) {
+                    Ok(file) => Ok(Box::new(file)),
+                    Err(error) => Err(io::Error::other(format!("{name}: {error}"))),
+                },
             }
-            Input::File(path) if path.is_dir() => {
-                let name = path.display().to_string();
-                let from =
-                    open_directory(path, reading.max_bytes).map_err(|e| Failure::Usage(format!("can't read {e}")))?;
-                Ok(Opened { name, bytes: None, from })
-            }
-            Input::File(path) => open(path),
-            Input::Run(run) => open(&run.history()),
-        }
-    }
-
-    /// Whether it can be opened more than once: a pipe can't.
-    fn is_there_again(&self) -> bool {
-        match self {
-            Input::Standard => false,
-            Input::File(path) => path.is_file(),
-            Input::Run(run) => run.history().is_file(),
-        }
+        };
+        let from = open().map_err(|error| Failure::Usage(format!("can't read {error}")))?;
+        // A pipe has no length, and cannot be opened twice.
+        let file = path.as_ref().and_then(|path| path.metadata().ok()).filter(|metadata| metadata.is_file());
+        let reopen = file.is_some().then_some(&open as Reopen<'_>);
+        let history = compact::read(from, reopen, &reading.options()).map_err(|error| unreadable(&name, &error))?;
+        reading.require_obeyed(&name, history.sample().format)?;
+        let bytes = file.map(|metadata| metadata.len()).filter(|length| *length > 0);
+        Ok(ReadHistory { name: name.clone(), history, bytes, took: start.elapsed() })
     }
 }
 
@@ -337,24 +317,6 @@ fn unreadable(name: &str, error: &ReadError) -> Failure {
         0 => Failure::Usage(format!("{name}: {}", error.message)),
         _ => Failure::Usage(format!("{name}:{}:{}: {}", error.line, error.column, error.message)),
     }
-}
-
-/// A history that is about to be read.
-pub(crate) struct Opened<T> {
-    name: String,
-    bytes: Option<u64>,
-    from: T,
-}
-
-/// The text of a history that can't be opened again.
-pub(crate) type Kept = Option<Opened<Text<'static>>>;
-
-fn open(path: &Path) -> Result<Opened<Box<dyn Read>>, Failure> {
-    let name = path.display().to_string();
-    let file = File::open(path).map_err(|e| Failure::Usage(format!("can't read {name}: {e}")))?;
-    // A pipe has no length.
-    let bytes = file.metadata().ok().map(|metadata| metadata.len()).filter(|length| *length > 0);
-    Ok(Opened { name, bytes, from: Box::new(file) })
 }
 
 #[cfg(test)]

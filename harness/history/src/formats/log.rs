@@ -14,7 +14,7 @@ use super::{Fault, Function, ReadError, Source, Value};
 use crate::Outcome;
 
 /// The loggers that operations are logged by, newer versions' second.
-const MARKS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+pub(super) const MARKS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// Where operations stand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ fn has_columns(text: &str) -> bool {
 /// word and a tab; or a process and a type; or a process as Jepsen names them, and a keyword. Whatever else
 /// the log has there, a type with a keyword behind it tells where its process is; and an operation map stands
 /// for itself.
-fn operation_start(line: &str) -> Option<usize> {
+pub(super) fn operation_start(line: &str) -> Option<usize> {
     let after = MARKS.iter().find_map(|mark| Some(line.find(mark)? + mark.len()))?;
     let rest = line[after..].trim_start_matches([' ', '\t']);
     let rest = rest.strip_prefix("- ").or_else(|| rest.strip_prefix(": ")).unwrap_or(rest).trim_start_matches(' ');
@@ -134,7 +134,7 @@ fn before_type(text: &str) -> Option<usize> {
 }
 
 /// Whether a line says what an operation says: one of another logger, or one that was broken or escaped on its way.
-fn looks_like_one(line: &str) -> bool {
+pub(super) fn looks_like_one(line: &str) -> bool {
     let behind = |separator: &str| line.split_once(separator).is_some_and(|(_, rest)| has_columns(rest));
     KINDS.iter().any(|kind| line.contains(kind))
         && (behind(" - ")
@@ -152,7 +152,7 @@ fn has_type(text: &str, tab: &str) -> bool {
 }
 
 /// The operation at byte `at`; `text` ends where its line does.
-fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
+pub(super) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
     let mut parser = Parser::new(text, at);
     let who = Who::of(required(&mut parser, "a process")?.0);
     if matches!(who, Who::Nobody) {

@@ -25,6 +25,7 @@
 mod answers;
 mod binary;
 mod calls;
+pub mod compact;
 mod compressed;
 mod conventions;
 mod convert;

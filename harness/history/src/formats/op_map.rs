@@ -147,10 +147,15 @@ fn step(
 
 /// The entry that a text is, if it is one and nothing else.
 pub(super) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
+    line_and_unused(parser, syntax).map(|(entry, _)| entry)
+}
+
+/// [`line()`], with the names of the fields that have no meaning.
+pub(super) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option<(Entry, Vec<SmolStr>)> {
     let brackets = Brackets { begun: true, ..Brackets::default() };
-    let Ok((Step::Entry(entry, _), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
+    let Ok((Step::Entry(entry, unused), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
     let rest = if syntax == Syntax::Edn { parser.peek().ok()? } else { parser.json_peek() };
-    rest.is_none().then_some(entry)
+    rest.is_none().then_some((entry, unused))
 }
 
 /// The fields that mean something to us.

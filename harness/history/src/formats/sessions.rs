@@ -13,6 +13,9 @@ use std::io::Read;
 use super::{Account, Conventions, Fault, Format, Function, Imported, Moment, Operation, ReadError, Source, Value};
 use crate::{Op, Outcome, Process};
 
+/// The remark on reads of the initial state.
+pub(super) const INITIAL_READS: &str = "reads of 0, which nobody wrote, taken as what was there before the first write";
+
 /// One micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Step {
@@ -134,7 +137,7 @@ fn imported(transactions: Vec<Transaction>, format: Format) -> Imported {
     for (index, Transaction { session, outcome, line, steps }) in (0..).zip(transactions) {
         let mut told = |step: &Step| match step.value {
             0 if !step.writes && !zeros.contains(&step.key) => {
-                account.remark("reads of 0, which nobody wrote, taken as what was there before the first write", line);
+                account.remark(INITIAL_READS, line);
                 Value::Nil
             }
             value => integer(value),

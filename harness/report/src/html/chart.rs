@@ -7,11 +7,13 @@
 use std::collections::BTreeMap;
 
 use duress_checkers::{Bar, FaultSpan, Report, Run, Verdict};
+use duress_history::formats::compact::Outline;
 use duress_history::{EventKind, Host, Moment, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
 
 use super::lanes::Lanes;
 use super::rates::{Rates, round_width};
+use super::source::Source;
 
 /// So many operations are there by themselves.
 const DRAWN: usize = 16_000;
@@ -34,13 +36,14 @@ pub(super) enum Clock {
 }
 
 impl Clock {
-    fn of(run: &Run<'_>) -> Clock {
-        let timed = |o: &Operation| {
+    fn of(run: &Run<'_>, source: Source<'_>) -> Clock {
+        let timed = |o: Outline| {
             let ends = o.completed.is_none_or(|end| end.time_ns.is_some() && end.time_ns >= o.invoked.time_ns);
             o.invoked.time_ns.is_some_and(|at| at >= 0) && ends
         };
-        let all = run.operations.iter().all(timed) && run.operations.is_sorted_by_key(|o| o.invoked.time_ns);
-        if !run.foreign || (all && run.end > Time(0)) { Clock::Time } else { Clock::Order }
+        let all = source.outlines().all(timed) && source.outlines().is_sorted_by_key(|o| o.invoked.time_ns);
+        let passes = || source.outlines().any(|o| o.completed.unwrap_or(o.invoked).time() > Time(0));
+        if !run.foreign || (all && passes()) { Clock::Time } else { Clock::Order }
     }
 
     pub(super) fn at(self, moment: Moment) -> i64 {
@@ -144,16 +147,16 @@ struct Anomaly {
 }
 
 impl Chart {
-    /// O(n log n).
-    pub(super) fn of(run: &Run<'_>, reports: &[Report]) -> Chart {
-        let clock = Clock::of(run);
-        let moments = run.operations.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
-        let end = moments.map(|moment| clock.at(moment)).max().unwrap_or(0);
+    /// `None` without operations. They are taken from `source`, and everything else from `run`. O(n log n).
+    pub(super) fn of(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Option<Chart> {
+        let clock = Clock::of(run, source);
+        let moments = source.outlines().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
+        let end = moments.map(|moment| clock.at(moment)).max()?;
         let end = if run.foreign { end } else { end.max(micros(run.end)) }.max(1);
-        let lanes = Lanes::of(run);
-        let chosen = Chosen::of(run, reports);
+        let lanes = Lanes::of(source);
+        let chosen = Chosen::of(run, source, reports);
         let mut left_out = Vec::new();
-        let operations = operations(run, clock, &lanes, &chosen);
+        let operations = operations(source, clock, &lanes, &chosen);
         let (mut facts, clocks) = stated(run);
         clip(&mut facts, "facts that nodes stated", &mut left_out);
         let mut faults: Vec<Band> = run.faults.iter().filter_map(band).collect();
@@ -161,22 +164,22 @@ impl Chart {
         let phase = |(phase, time, _): &(duress_history::Phase, Time, usize)| {
             (micros(*time), format!("{phase:?}").to_lowercase())
         };
-        Chart {
+        Some(Chart {
             timed: matches!(clock, Clock::Time),
             end,
             phases: if run.foreign { Vec::new() } else { run.phases.iter().map(phase).collect() },
-            counted: counted(run, clock, &lanes, &chosen, end),
+            counted: counted(source, clock, &lanes, &chosen, end),
             lanes: lanes.names,
-            anomalies: anomalies(run, clock, reports, &chosen),
+            anomalies: anomalies(run, source, clock, reports, &chosen),
             operations,
             faults,
             roles: roles(run, end, &mut left_out),
             facts,
             clocks,
-            rates: Rates::of(run, clock, end),
+            rates: Rates::of(source, clock, end),
             syncs: syncs(run, end),
             left_out,
-        }
+        })
     }
 }
 
@@ -196,10 +199,10 @@ struct Chosen {
 }
 
 impl Chosen {
-    fn of(run: &Run<'_>, reports: &[Report]) -> Chosen {
-        let count = run.operations.len();
+    fn of(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Chosen {
+        let count = source.len();
         let invalid = || reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-        let place = |time: Time| run.operations.partition_point(|o| o.began() < time);
+        let place = |time: Time| source.outlines().take_while(|o| o.invoked.time() < time).count();
         let last = invalid().find_map(|report| report.core.last().copied());
         let middle = last
             .or_else(|| invalid().find_map(|report| Some(place(report.bars.last()?.from))))
@@ -233,12 +236,12 @@ impl Chosen {
     }
 }
 
-fn operations(run: &Run<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen) -> Operations {
-    let at = |place: usize| run.operations.get(place).map_or(i64::MAX >> 12, |o| clock.at(o.invoked));
+fn operations(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen) -> Operations {
+    let at = |place: usize| if place < source.len() { clock.at(source.outline(place).invoked) } else { i64::MAX >> 12 };
     let whole = (if chosen.range.start == 0 { 0 } else { at(chosen.range.start) }, at(chosen.range.end));
-    let mut all = Operations { total: run.operations.len(), whole, ..Operations::default() };
+    let mut all = Operations { total: source.len(), whole, ..Operations::default() };
     for at in chosen.all() {
-        let operation = &run.operations[at];
+        let operation = &source.operation(at);
         let began = clock.at(operation.invoked);
         all.began.push(began);
         all.took.push(operation.completed.map_or(-1, |end| (clock.at(end) - began).max(0)));
@@ -265,14 +268,14 @@ fn words(operation: &Operation) -> String {
     if words.len() <= WORDS { words } else { words.chars().take(WORDS).chain(['…']).collect() }
 }
 
-fn counted(run: &Run<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen, end: i64) -> Option<Counted> {
-    if run.operations.len() == chosen.range.len() {
+fn counted(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen, end: i64) -> Option<Counted> {
+    if source.len() == chosen.range.len() {
         return None;
     }
     let width = round_width(end, (CELLS / lanes.names.len().max(1) as i64).clamp(20, 1_000));
     let spans = (end / width) as usize + 1;
     let mut counts = vec![[0u32; 3]; spans * lanes.names.len()];
-    for (at, operation) in run.operations.iter().enumerate() {
+    for (at, operation) in source.outlines().enumerate() {
         if chosen.place(at).is_none() {
             let span = (clock.at(operation.invoked) / width) as usize;
             counts[lanes.lane(operation.process) as usize * spans + span][operation.outcome as usize] += 1;
@@ -380,11 +383,11 @@ fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
 }
 
 /// What can be gone to: what judges found, and times in which nothing succeeded.
-fn anomalies(run: &Run<'_>, clock: Clock, reports: &[Report], chosen: &Chosen) -> Vec<Anomaly> {
+fn anomalies(run: &Run<'_>, source: Source<'_>, clock: Clock, reports: &[Report], chosen: &Chosen) -> Vec<Anomaly> {
     let mut found: Vec<Anomaly> = Vec::new();
     for report in reports.iter().filter(|report| report.verdict != Verdict::Valid) {
-        let core: Vec<&Operation> = report.core.iter().filter_map(|at| run.operations.get(*at)).collect();
-        let times = core.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten().map(|moment| clock.at(moment));
+        let core = report.core.iter().filter(|at| **at < source.len()).map(|at| source.outline(*at));
+        let times = core.flat_map(|o| [Some(o.invoked), o.completed]).flatten().map(|moment| clock.at(moment));
         let bars = report.bars.iter().flat_map(|Bar { from, to, .. }| [micros(*from), micros(*to)]);
         let times: Vec<i64> = times.chain(bars).collect();
         if let (Some(from), Some(to)) = (times.iter().min(), times.iter().max()) {

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use duress_checkers::Run;
 use duress_history::{Host, Process};
+
+use super::source::Source;
 
 /// No timeline has more lanes. Processes beyond that share them.
 const MOST: usize = 400;
@@ -18,9 +19,9 @@ pub(super) struct Lanes {
 impl Lanes {
     /// A process that begins takes the lane of one that is over, on the same client host if there is such:
     /// that is how clients go on after an indeterminate operation. O(n log n).
-    pub(super) fn of(run: &Run<'_>) -> Lanes {
+    pub(super) fn of(source: Source<'_>) -> Lanes {
         let mut last: HashMap<Process, u64> = HashMap::new();
-        for operation in run.operations.iter() {
+        for operation in source.outlines() {
             let end = operation.completed.map_or(u64::MAX, |moment| moment.index);
             let known = last.entry(operation.process).or_default();
             *known = end.max(*known);
@@ -29,12 +30,12 @@ impl Lanes {
         let mut taken: BTreeMap<Option<&Host>, BTreeSet<(u64, u32)>> = BTreeMap::new();
         let mut lanes: Vec<(Option<&Host>, Vec<u64>)> = Vec::new();
         let mut of = HashMap::new();
-        for operation in run.operations.iter() {
+        for (at, operation) in source.outlines().enumerate() {
             let process = operation.process;
             if of.contains_key(&process) {
                 continue;
             }
-            let host = operation.client.as_ref().map(|client| &client.host);
+            let host = source.with_hosts(at).and_then(|full| full.client.as_ref()).map(|client| &client.host);
             let there = taken.entry(host).or_default();
             let free = there.first().copied().filter(|(over, _)| *over < operation.invoked.index);
             let lane = match free {

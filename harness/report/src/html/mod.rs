@@ -7,11 +7,14 @@ mod chart;
 mod lanes;
 mod rates;
 mod sections;
+mod source;
 
 use std::fmt::Write;
 
 use duress_checkers::{Results, Run, Verdict};
 
+use self::chart::Chart;
+use self::source::Source;
 use crate::checked::Checked;
 use crate::logs::Line;
 
@@ -108,6 +111,11 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
 impl Page<'_> {
     /// The whole page.
     pub fn html(&self) -> String {
+        let reports = self.results.map_or(&[][..], |results| &results.reports);
+        self.with_chart(self.run.and_then(|run| Chart::of(run, Source::Full(&run.operations), reports)))
+    }
+
+    fn with_chart(&self, chart: Option<Chart>) -> String {
         let verdict = self.results.map(|results| results.verdict).or(self.outcome).unwrap_or(Verdict::Unknown);
         let mut page = format!(
             "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -122,9 +130,8 @@ impl Page<'_> {
         sections::list(&mut page, &self.listed);
         self.findings.iter().for_each(|finding| sections::finding(&mut page, finding));
         sections::curves(&mut page, &self.curves);
-        if let Some(run) = self.run.filter(|run| !run.operations.is_empty()) {
-            let reports = self.results.map_or(&[][..], |results| &results.reports);
-            sections::timeline(&mut page, &chart::Chart::of(run, reports));
+        if let Some(chart) = chart {
+            sections::timeline(&mut page, &chart);
         }
         if let Some(results) = self.results {
             sections::checks(&mut page, results, self.run);
@@ -182,16 +189,17 @@ impl Page<'_> {
 
 /// The page of a judged history of somebody's.
 pub fn page(checked: &Checked<'_>) -> String {
-    let run = Run::imported(checked.history);
+    let (run, results) = (Run::imported(checked.history), checked.renumbered_results());
+    let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Full(&run.operations), Source::Packed);
     Page {
         name: checked.name,
         verdict: checked.verdict(),
         facts: checked.facts().into_iter().map(|(what, words)| (what.to_string(), words)).collect(),
-        results: Some(checked.results),
+        results: Some(&results),
         run: Some(&run),
         ..Page::default()
     }
-    .html()
+    .with_chart(Chart::of(&run, source, &checked.results.reports))
 }
 
 /// Text that can't become anything else in HTML or XML, in an element or an attribute. What XML can't hold is
@@ -222,20 +230,18 @@ mod tests {
     use std::time::Duration;
 
     use duress_checkers::{Budget, Report, Results};
-    use duress_history::formats::{Options, read};
-
-    use crate::checked::Counts;
+    use duress_history::formats::{Options, compact};
 
     fn judged(text: &str, core: Vec<usize>, look: impl FnOnce(&Checked<'_>)) {
-        let history = read(text.as_bytes(), &Options::default()).unwrap();
+        let history = compact::read(text.as_bytes(), None, &Options::default()).unwrap();
         let mut report = Report::invalid("register", "A read saw <7>.");
         report.core = core;
         let results = Results::of(vec![report]);
         look(&Checked {
             name: "a<b>.edn",
             bytes: None,
-            history: &history,
-            counts: Counts::of(&history),
+            whole: Some(&history),
+            history: history.expanded(),
             read: Duration::from_millis(1),
             places: &Default::default(),
             judgements: &[],
@@ -276,7 +282,7 @@ mod tests {
     #[test]
     fn a_long_history_makes_no_long_page_and_loses_nothing() {
         let mut text = String::new();
-        let count = 60_000;
+        let count = 45_000;
         for at in 0..count {
             let process = at % 7;
             text.push_str(&format!("{{:process {process}, :type :invoke, :f :write, :value {at}}}\n"));
@@ -285,6 +291,11 @@ mod tests {
         judged(&text, vec![5, 40_000], |checked| {
             let page = page(checked);
             assert!(page.len() < 5_000_000, "{}", page.len());
+            let whole = checked.whole.filter(|whole| whole.is_packed()).unwrap();
+            let (cited, places) = (whole.select(vec![5, 40_000]).history, [(5, 0), (40_000, 1)].into());
+            assert!(page == super::page(&Checked { history: &cited, places: &places, ..*checked }));
+            let unpacked = compact::Compact::from(checked.history.clone());
+            assert!(page == super::page(&Checked { whole: Some(&unpacked), ..*checked }));
             let data = page.split("type=\"application/json\">").nth(1).unwrap().split("</script>").next().unwrap();
             let data: serde_json::Value = serde_json::from_str(data).unwrap();
             let drawn = data["operations"]["began"].as_array().unwrap().len();

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use duress_checkers::Run;
 use duress_history::{Host, Outcome};
 use serde::Serialize;
 
 use super::chart::Clock;
+use super::source::Source;
 
 /// A curve has at most so many points.
 const MOST: i64 = 400;
@@ -29,13 +29,13 @@ pub(super) struct Rates {
 
 impl Rates {
     /// O(n log n).
-    pub(super) fn of(run: &Run<'_>, clock: Clock, end: i64) -> Rates {
+    pub(super) fn of(source: Source<'_>, clock: Clock, end: i64) -> Rates {
         let width = round_width(end, MOST);
         let spans = (end / width) as usize + 1;
         let mut outcomes = [(); 3].map(|()| vec![0; spans]);
         let mut nodes: BTreeMap<Host, Vec<u32>> = BTreeMap::new();
         let mut took: Vec<(u32, i64)> = Vec::new();
-        for operation in run.operations.iter() {
+        for (at, operation) in source.outlines().enumerate() {
             let Some(ended) = operation.completed.map(|moment| clock.at(moment)) else { continue };
             let span = ((ended / width).max(0) as usize).min(spans - 1);
             outcomes[operation.outcome as usize][span] += 1;
@@ -43,7 +43,7 @@ impl Rates {
                 continue;
             }
             took.push((span as u32, (ended - clock.at(operation.invoked)).max(0)));
-            if let Some(node) = &operation.node {
+            if let Some(node) = source.with_hosts(at).and_then(|full| full.node.as_ref()) {
                 match nodes.get_mut(node) {
                     Some(counts) => counts[span] += 1,
                     None => {

@@ -1,6 +1,8 @@
 //! Parts of a text, each read by itself, and put together in their order.
 
-use super::scan::{Layout, Scanned, Scanner};
+use super::entries::Entries;
+use super::scan::{Content, Layout, Scanned, Scanner};
+use crate::formats::Format;
 
 /// The order that numbers and times of some entries have.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,58 +38,67 @@ impl Order {
     }
 }
 
-/// What lines are read into.
-pub(super) trait Lines: Default + Send {
-    /// What an entry of a client says.
+/// Scans the lines of one block.
+pub(super) trait Lines: Send {
+    /// An entry of a client.
     type Line: Send;
 
-    /// Reads the next line; `None` if it is not plain.
-    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout) -> Option<Scanned<Self::Line>>;
+    fn new(format: Format) -> Self;
+
+    /// Scans up to the end of the next line. `None` if the line needs the general reader.
+    fn line(
+        &mut self,
+        scanner: &mut Scanner<'_>,
+        layout: &mut Layout,
+        entries: &mut Entries,
+    ) -> Option<Scanned<Self::Line>>;
 }
 
-/// The entries of a part of the text; `None` for those of no client.
+/// A scanned block.
 pub(super) struct Block<L: Lines> {
+    /// One item per entry; `None` for entries of the nemesis.
     pub(super) lines: Vec<Option<L::Line>>,
     pub(super) with: L,
     pub(super) order: Order,
-    /// How many lines end before the first entry, and behind the last.
-    pub(super) around: (usize, usize),
-    /// Whether there are lines without an entry between them.
-    pub(super) blank: bool,
+    /// Entries and lines are counted from the start of the block.
+    pub(super) entries: Entries,
 }
 
 impl<L: Lines> Block<L> {
-    /// Reads a part of the text that ends where a line does; `None` if it is not plain.
-    pub(super) fn read(text: &[u8], json: bool) -> Option<Block<L>> {
-        let mut scanner = Scanner { rest: text, json };
+    /// Scans whole lines. `None` if one of them needs the general reader.
+    pub(super) fn read(text: &[u8], format: Format) -> Option<Block<L>> {
+        // A carriage return on its own ends a line in some formats and not in others.
+        if memchr::memchr_iter(b'\r', text).any(|at| text.get(at + 1) != Some(&b'\n')) {
+            return None;
+        }
+        let mut scanner = Scanner { rest: text, json: format == Format::Json };
         let mut layout = Layout::default();
-        let lines = Vec::with_capacity(text.len() / 64);
-        let mut block = Block { lines, with: L::default(), order: Order::default(), around: (0, 0), blank: false };
+        let lines = Vec::with_capacity(text.len() / 32);
+        let mut block = Block { lines, with: L::new(format), order: Order::default(), entries: Entries::default() };
         loop {
-            let ends = scanner.ends_of_lines();
-            if block.lines.is_empty() {
-                block.around.0 = ends;
-            }
+            block.entries.skip_lines(scanner.ends_of_lines());
             if !scanner.more() {
-                block.around.1 = ends;
                 return Some(block);
             }
-            block.blank |= !block.lines.is_empty() && ends > 1;
-            let Scanned { line, time, index } = block.with.line(&mut scanner, &mut layout)?;
-            // Only those of clients are compared.
+            let Scanned { content, time, index } = block.with.line(&mut scanner, &mut layout, &mut block.entries)?;
+            let line = match content {
+                Content::Client(line) => Some(line),
+                Content::Nemesis => None,
+                Content::Nothing => continue,
+            };
+            // Only the times of clients are compared.
             let times = time.filter(|_| line.is_some()).map(|t| (t, t));
-            let order = Order { indices: index.map(|i| (i, i)), times, back: 0 };
-            block.order = block.order.then(order)?;
+            block.order = block.order.then(Order { indices: index.map(|i| (i, i)), times, back: 0 })?;
+            block.entries.push(time);
             block.lines.push(line);
         }
     }
 }
 
-/// The lines so far, put together.
+/// Builds a history from its blocks, in the order of the text.
 pub(super) trait Together: Default + Send {
-    /// What each part is read into.
     type Lines: Lines;
 
-    /// Takes the next part of the text; `None` if it shows that the history is not plain.
-    fn push(&mut self, block: &Block<Self::Lines>) -> Option<()>;
+    /// Adds the block that follows the entries `before`. `None` if the history needs the general reader.
+    fn push(&mut self, block: &Block<Self::Lines>, before: &Entries) -> Option<()>;
 }

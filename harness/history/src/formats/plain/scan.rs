@@ -4,27 +4,29 @@
 //! that makes of it is either as plain as the rest, or the history isn't plain. So nothing here decides
 //! what a text means.
 
+use super::super::Value;
 use super::super::op_map::{self, Syntax};
 use super::super::pairing::{Entry, Kind};
 use super::super::parser::Parser;
 use super::super::stamp::Stamp;
 use super::super::who::Who;
-use super::super::{Function, Value};
+use super::entries::Entries;
+use super::table::Verb;
 use crate::Outcome;
-
-/// What is asked of a register.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum What {
-    Read,
-    Write,
-    Cas,
-}
 
 /// `nil`, as a value.
 pub(super) const NIL: u32 = 0;
 
 /// Whole numbers below this are values; they stand for themselves, one higher.
-const VALUES: u64 = 1 << 31;
+pub(super) const VALUES: u64 = 1 << 31;
+
+/// The types of entries.
+pub(super) const KINDS: [(&[u8], Kind); 4] = [
+    (b"invoke", Kind::Invoke),
+    (b"ok", Kind::Complete(Outcome::Ok)),
+    (b"fail", Kind::Complete(Outcome::Fail)),
+    (b"info", Kind::Complete(Outcome::Info)),
+];
 
 /// What stands in an operation's value. A key may be the first of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,22 +39,74 @@ pub(super) enum Said {
     Three(u32, u32, u32),
 }
 
-/// An entry of a register's client.
+/// An entry of a client, other than a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) kind: Kind,
-    pub(super) what: What,
+    pub(super) verb: Verb,
+    pub(super) has_error: bool,
     pub(super) process: u32,
     /// `:key`, where there is one.
     pub(super) key: Option<u32>,
     pub(super) said: Said,
 }
 
-/// What a line says: an entry of a client, or none that matters (the nemesis'), and when it was.
+/// The content of a line.
+pub(super) enum Content<L> {
+    Client(L),
+    /// An entry of the nemesis, which is already stored in [`Entries`].
+    Nemesis,
+    /// A comment, or another line of a log.
+    Nothing,
+}
+
+/// A scanned line, with its `:time` and `:index`.
 pub(super) struct Scanned<L> {
-    pub(super) line: Option<L>,
+    pub(super) content: Content<L>,
     pub(super) time: Option<i64>,
     pub(super) index: Option<i64>,
+}
+
+impl<L> Scanned<L> {
+    pub(super) fn untimed(content: Content<L>) -> Scanned<L> {
+        Scanned { content, time: None, index: None }
+    }
+
+    /// Takes an entry from the general parser. `line` converts the entry of a client.
+    pub(super) fn of(
+        mut entry: Entry,
+        entries: &mut Entries,
+        line: impl FnOnce(&Entry) -> Option<L>,
+    ) -> Option<Scanned<L>> {
+        let index = entry.index.filter(|index| *index >= 0);
+        let time = match entry.time {
+            None => None,
+            Some(Stamp::Whole(time)) if time > Entries::NO_TIME => Some(time),
+            // A fraction changes the unit of all other times.
+            Some(_) => return None,
+        };
+        if entry.is_final || entry.committed.is_some() {
+            return None;
+        }
+        if entry.who.is_nemesis() {
+            entries.push_nemesis(entry, time)?;
+            return Some(Scanned { content: Content::Nemesis, time, index });
+        }
+        // The reason for a failure may stand in the place of the value.
+        if let (Kind::Complete(outcome @ (Outcome::Fail | Outcome::Info)), Value::Keyword(_)) =
+            (entry.kind, &entry.value)
+        {
+            if entry.error.is_some() && outcome == Outcome::Info {
+                return None;
+            }
+            entry.error.get_or_insert(std::mem::take(&mut entry.value));
+        }
+        let content = Content::Client(line(&entry)?);
+        if let Some(error) = entry.error {
+            entries.set_error(error);
+        }
+        Some(Scanned { content, time, index })
+    }
 }
 
 /// Reads a text from its beginning. Every method takes what it knows and nothing else.
@@ -72,13 +126,14 @@ enum Field {
     Time,
     Index,
     Key,
+    Error,
     End,
 }
 
 /// The text that led to each value of the last line, such as `, :process `. Most lines are laid out like the one before,
 /// which takes one comparison for each value to see.
 #[derive(Default)]
-pub(super) struct Layout([Option<Lead>; 8]);
+pub(super) struct Layout([Option<Lead>; 9]);
 
 /// At most sixteen bytes.
 #[derive(Clone, Copy)]
@@ -90,7 +145,7 @@ struct Lead {
 }
 
 /// The fields as they come up, each at most once: `what` was asked, and what stands in the value.
-pub(super) struct Fields<W, S> {
+pub(super) struct Fields<'t, W, S> {
     pub(super) kind: Option<Kind>,
     pub(super) what: Option<W>,
     pub(super) process: Option<u32>,
@@ -98,6 +153,7 @@ pub(super) struct Fields<W, S> {
     pub(super) said: Option<S>,
     pub(super) time: Option<i64>,
     pub(super) index: Option<i64>,
+    pub(super) error: Option<&'t [u8]>,
 }
 
 fn once<T>(field: &mut Option<T>, value: Option<T>) -> Option<()> {
@@ -119,21 +175,53 @@ fn leading_digits(bytes: [u8; 8]) -> (u64, usize) {
 }
 
 impl<'t> Scanner<'t> {
-    /// The next line of a register; `None` if it is not plain.
+    /// The next operation map; `None` if it needs the general reader.
     #[inline]
-    pub(super) fn register(&mut self, layout: &mut Layout) -> Option<Scanned<Line>> {
-        const FUNCTIONS: [(&[u8], What); 3] = [(b"read", What::Read), (b"write", What::Write), (b"cas", What::Cas)];
-        // A copy that nobody else sees stays in the processor's registers.
+    pub(super) fn operation(&mut self, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
+        // A local copy stays in the processor's registers.
         let mut ahead = *self;
-        if let Some(fields) = ahead.usual(layout, &FUNCTIONS, Scanner::said)
-            && let Fields { kind: Some(kind), what: Some(what), process: Some(process), key, said, time, index } =
+        if let Some(fields) = ahead.usual(layout, &Verb::NAMES, Scanner::said)
+            && let Fields { kind: Some(kind), what: Some(verb), process: Some(process), key, said, time, index, error } =
                 fields
         {
             self.rest = ahead.rest;
-            let line = Line { kind, what, process, key, said: said.unwrap_or_default() };
-            return Some(Scanned { line: Some(line), time, index });
+            if let Some(name) = error {
+                entries.set_error_name(name, self.json);
+            }
+            let line = Line { kind, verb, has_error: error.is_some(), process, key, said: said.unwrap_or_default() };
+            return Some(Scanned { content: Content::Client(line), time, index });
         }
-        self.unusual(Line::of)
+        self.unusual(entries, Line::of)
+    }
+
+    /// Takes the rest of the line, without its line break. `None` if it is not UTF-8.
+    pub(super) fn rest_of_line(&mut self) -> Option<&'t str> {
+        let (line, rest) = self.rest.split_at(memchr::memchr2(b'\n', b'\r', self.rest).unwrap_or(self.rest.len()));
+        self.rest = rest;
+        std::str::from_utf8(line).ok()
+    }
+
+    #[inline(always)]
+    pub(super) fn is_at_end_of_line(&self) -> bool {
+        matches!(self.byte(), None | Some(b'\n' | b'\r'))
+    }
+
+    /// Whether a number or a name ends here.
+    #[inline(always)]
+    fn is_at_delimiter(&self) -> bool {
+        matches!(self.byte(), None | Some(b' ' | b',' | b'}' | b']' | b')' | b'\t' | b'\n' | b'\r'))
+    }
+
+    /// A keyword, or in JSON a string, of lower-case letters, digits and dashes.
+    #[inline]
+    pub(super) fn word(&mut self) -> Option<&'t [u8]> {
+        if !self.eat_either(b"\"", b":") || !self.byte()?.is_ascii_lowercase() {
+            return None;
+        }
+        let length = self.rest.iter().take_while(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')).count();
+        let (word, rest) = self.rest.split_at(length);
+        self.rest = rest;
+        (if self.json { self.eat(b"\"") } else { self.is_at_delimiter() }).then_some(word)
     }
 
     /// Passes over white space between lines; how many lines end there.
@@ -183,7 +271,7 @@ impl<'t> Scanner<'t> {
 
     /// A whole number that is not negative, and nothing that goes on behind it.
     #[inline(always)]
-    fn whole(&mut self) -> Option<u64> {
+    pub(super) fn whole(&mut self) -> Option<u64> {
         let from = self.rest;
         let (mut number, digits) = from.first_chunk().map_or((0, 0), |eight| leading_digits(*eight));
         self.rest = &from[digits..];
@@ -193,20 +281,20 @@ impl<'t> Scanner<'t> {
         }
         let digits = from.len() - self.rest.len();
         let plain = digits == 1 || (digits > 1 && digits < 19 && from[0] != b'0');
-        (plain && matches!(self.byte(), Some(b' ' | b',' | b'}' | b']'))).then_some(number)
+        (plain && self.is_at_delimiter()).then_some(number)
     }
 
     #[inline(always)]
     pub(super) fn scalar(&mut self) -> Option<u32> {
         if self.byte() == Some(b'n') {
             let found = self.eat_either(b"null", b"nil");
-            return (found && matches!(self.byte(), Some(b' ' | b',' | b'}' | b']'))).then_some(NIL);
+            return (found && self.is_at_delimiter()).then_some(NIL);
         }
         self.whole().filter(|number| *number < VALUES).map(|number| number as u32 + 1)
     }
 
     #[inline(always)]
-    fn said(&mut self) -> Option<Said> {
+    pub(super) fn said(&mut self) -> Option<Said> {
         if !self.eat(b"[") {
             return self.scalar().map(Said::one);
         }
@@ -234,7 +322,7 @@ impl<'t> Scanner<'t> {
             return None;
         }
         let (_, found) = names.iter().find(|(name, _)| self.eat(name))?;
-        let ends = if self.json { self.eat(b"\"") } else { matches!(self.byte(), Some(b' ' | b',' | b'}')) };
+        let ends = if self.json { self.eat(b"\"") } else { self.is_at_delimiter() };
         ends.then_some(*found)
     }
 
@@ -260,7 +348,7 @@ impl<'t> Scanner<'t> {
     /// The same byte by byte: what comes, and where.
     #[cold]
     fn other_field(mut self, first: bool) -> Option<(Field, &'t [u8])> {
-        const FIELDS: [(&[u8], Field); 7] = [
+        const FIELDS: [(&[u8], Field); 8] = [
             (b"type", Field::Type),
             (b"process", Field::Process),
             (b"f", Field::Function),
@@ -268,6 +356,7 @@ impl<'t> Scanner<'t> {
             (b"time", Field::Time),
             (b"index", Field::Index),
             (b"key", Field::Key),
+            (b"error", Field::Error),
         ];
         match first {
             true => self.eat(b"{").then_some(())?,
@@ -286,18 +375,12 @@ impl<'t> Scanner<'t> {
         layout: &mut Layout,
         functions: &[(&[u8], W)],
         mut value: impl FnMut(&mut Self) -> Option<S>,
-    ) -> Option<Fields<W, S>> {
-        const KINDS: [(&[u8], Kind); 4] = [
-            (b"invoke", Kind::Invoke),
-            (b"ok", Kind::Complete(Outcome::Ok)),
-            (b"fail", Kind::Complete(Outcome::Fail)),
-            (b"info", Kind::Complete(Outcome::Info)),
-        ];
+    ) -> Option<Fields<'t, W, S>> {
         if !self.json {
             self.eat(b"#jepsen.history.Op");
         }
         let (kind, what, process, key, said, time, index) = (None, None, None, None, None, None, None);
-        let mut fields = Fields { kind, what, process, key, said, time, index };
+        let mut fields = Fields { kind, what, process, key, said, time, index, error: None };
         for (at, lead) in layout.0.iter_mut().enumerate() {
             match self.field(at == 0, lead)? {
                 Field::Type => once(&mut fields.kind, self.name(&KINDS)),
@@ -307,34 +390,29 @@ impl<'t> Scanner<'t> {
                 Field::Time => once(&mut fields.time, self.whole().map(|time| time as i64)),
                 Field::Index => once(&mut fields.index, self.whole().map(|index| index as i64)),
                 Field::Key => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
+                Field::Error => once(&mut fields.error, self.word()),
                 // What follows on the line is for the other reader to see.
-                Field::End => return matches!(self.byte(), None | Some(b'\n' | b'\r')).then_some(fields),
+                Field::End => return self.is_at_end_of_line().then_some(fields),
             }?;
         }
         None
     }
 
-    /// The line as the reader of all ways takes it, if it is one operation map.
+    /// Hands the line to the general parser. It must be one operation map or a comment.
     #[cold]
-    pub(super) fn unusual<L>(&mut self, line: impl FnOnce(&Entry) -> Option<L>) -> Option<Scanned<L>> {
-        let rest = self.rest;
-        let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
-        let text = std::str::from_utf8(&rest[..end]).ok()?;
-        let syntax = if self.json { Syntax::Json } else { Syntax::Edn };
-        let mut parser = Parser::new(text, 0);
-        let entry = op_map::line(&mut parser, syntax)?;
-        self.rest = &rest[end..];
-        let index = entry.index.filter(|index| *index >= 0);
-        let time = match entry.time {
-            None => None,
-            Some(Stamp::Whole(time)) => Some(time),
-            // All others have to be counted anew.
-            Some(Stamp::Part(_)) => return None,
-        };
-        if entry.who.is_nemesis() {
-            return Some(Scanned { line: None, time, index });
+    pub(super) fn unusual<L>(
+        &mut self,
+        entries: &mut Entries,
+        line: impl FnOnce(&Entry) -> Option<L>,
+    ) -> Option<Scanned<L>> {
+        let text = self.rest_of_line()?;
+        if !self.json && text.starts_with(';') {
+            return Some(Scanned::untimed(Content::Nothing));
         }
-        Some(Scanned { line: Some(line(&entry)?), time, index })
+        let syntax = if self.json { Syntax::Json } else { Syntax::Edn };
+        let (entry, unused) = op_map::line_and_unused(&mut Parser::new(text, 0), syntax)?;
+        entries.count_unused(unused)?;
+        Scanned::of(entry, entries, line)
     }
 }
 
@@ -365,19 +443,11 @@ impl Said {
 }
 
 impl Line {
-    /// What an entry says, if it is as plain as the usual ones.
-    fn of(entry: &Entry) -> Option<Line> {
-        let what = match entry.function {
-            Function::Read => What::Read,
-            Function::Write => What::Write,
-            Function::Cas => What::Cas,
-            _ => return None,
-        };
+    /// Converts an entry from the general parser, if the compact form can hold it.
+    pub(super) fn of(entry: &Entry) -> Option<Line> {
+        let (_, verb) = Verb::NAMES.into_iter().find(|(name, _)| *name == entry.function.name().as_bytes())?;
         let Who::Number(process) = entry.who else { return None };
-        // Why it did not succeed may stand in the value's place.
-        let why =
-            matches!((entry.kind, &entry.value), (Kind::Complete(Outcome::Fail | Outcome::Info), Value::Keyword(_)));
-        let said = if why { Said::Nil } else { Said::of(&entry.value)? };
+        let said = Said::of(&entry.value)?;
         let key = match &entry.key {
             None => None,
             Some(key) => match Said::of(key)? {
@@ -386,7 +456,7 @@ impl Line {
             },
         };
         let process = u32::try_from(process).ok()?;
-        (!entry.is_final).then_some(Line { kind: entry.kind, what, process, key, said })
+        Some(Line { kind: entry.kind, verb, has_error: entry.error.is_some(), process, key, said })
     }
 }
 

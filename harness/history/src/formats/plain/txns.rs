@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
-use super::block::{Block, Lines, Order, Together};
-use super::pairs::{ENTRIES, MOST};
-use super::scan::{Fields, Layout, NIL, Scanned, Scanner};
-use super::{Format, Function, Kind, Numbers, Outcome, Plain, Value, examples};
-use crate::formats::pairing::Entry;
+use super::block::{Block, Lines, Together};
+use super::entries::{Entries, MAX_ENTRIES};
+use super::numbering::Numbering;
+use super::scan::{Content, Fields, Layout, NIL, Scanned, Scanner};
+use super::{Counts, Parsed};
+use crate::formats::Format;
+use crate::formats::pairing::{Entry, Kind};
 use crate::formats::who::Who;
 use crate::transactions::{History, OPEN, Step, Transaction, What};
+use crate::{Function, Outcome, Value};
 
 /// The name of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,13 +21,7 @@ enum Verb {
     Append,
 }
 
-const VERBS: [(&[u8], Verb); 5] = [
-    (b"read", Verb::Read),
-    (b"r", Verb::Read),
-    (b"append", Verb::Append),
-    (b"write", Verb::Write),
-    (b"w", Verb::Write),
-];
+const VERBS: [(&[u8], Verb); 3] = [(b"r", Verb::Read), (b"append", Verb::Append), (b"w", Verb::Write)];
 
 /// What stands behind a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +104,8 @@ impl OfTransactions {
             _ => return None,
         };
         for step in steps {
-            let [Value::Keyword(name) | Value::Text(name), key, value] = step.as_sequence()? else { return None };
+            let Value::Vector(step) = step else { return None };
+            let [Value::Keyword(name), key, value] = &step[..] else { return None };
             let (_, verb) = VERBS.iter().find(|(verb, _)| *verb == name.as_bytes())?;
             let beside = match value {
                 Value::Vector(elements) => {
@@ -126,8 +124,8 @@ impl OfTransactions {
 
     fn of(&mut self, entry: &Entry) -> Option<Line> {
         let Who::Number(process) = entry.who else { return None };
-        let plain = entry.function == Function::Txn && entry.key.is_none() && entry.committed.is_none();
-        let steps = (plain && !entry.is_final).then(|| self.known(&entry.value)).flatten()?;
+        let plain = entry.function == Function::Txn && entry.key.is_none();
+        let steps = plain.then(|| self.known(&entry.value)).flatten()?;
         Some(Line { kind: entry.kind, process: u32::try_from(process).ok()?, steps })
     }
 }
@@ -144,20 +142,35 @@ fn scalar(value: &Value) -> Option<u32> {
 impl Lines for OfTransactions {
     type Line = Line;
 
+    fn new(_: Format) -> Self {
+        Self::default()
+    }
+
     #[inline]
-    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout) -> Option<Scanned<Line>> {
+    fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
         let (start, steps, elements) = (scanner.rest, self.steps.len(), self.elements.len());
-        let fields = scanner.usual(layout, &[(b"txn", ())], |scanner| self.value(scanner));
-        if let Some(Fields { kind: Some(kind), what: Some(()), process: Some(process), key: None, said, time, index }) =
-            fields
+        if let Some(fields) = scanner.usual(layout, &[(b"txn", ())], |scanner| self.value(scanner))
+            && let Fields {
+                kind: Some(kind),
+                what: Some(()),
+                process: Some(process),
+                key: None,
+                said,
+                time,
+                index,
+                error,
+            } = fields
         {
+            if let Some(name) = error {
+                entries.set_error_name(name, scanner.json);
+            }
             let line = Line { kind, process, steps: said.unwrap_or(0..0) };
-            return Some(Scanned { line: Some(line), time, index });
+            return Some(Scanned { content: Content::Client(line), time, index });
         }
         scanner.rest = start;
         self.steps.truncate(steps);
         self.elements.truncate(elements);
-        scanner.unusual(|entry| self.of(entry))
+        scanner.unusual(entries, |entry| self.of(entry))
     }
 }
 
@@ -173,18 +186,13 @@ struct Longest {
 #[derive(Default)]
 pub(super) struct Transactions {
     history: History,
-    /// What each process has in progress, one higher; 0 is nothing. `None` of one that was never seen.
-    processes: Vec<Option<u32>>,
-    /// The number of each key, one higher; 0 is none.
-    numbers: Vec<u32>,
+    processes: Numbering,
+    /// For each process: 1 more than its open transaction, or 0 if it has none.
+    open: Vec<u32>,
+    keys: Numbering,
     longest: Vec<Longest>,
-    entries: u32,
-    /// How many lines ended behind the last entry.
-    ends: usize,
-    order: Order,
     ok: usize,
     failed: usize,
-    others: usize,
     /// Whether anything was read.
     seen: bool,
     verbs: [bool; 3],
@@ -193,42 +201,25 @@ pub(super) struct Transactions {
 impl Together for Transactions {
     type Lines = OfTransactions;
 
-    fn push(&mut self, block: &Block<OfTransactions>) -> Option<()> {
-        self.order = self.order.then(block.order)?;
-        // Then lines and entries are counted alike.
-        let between = self.ends + block.around.0;
-        if block.blank || between != usize::from(self.entries > 0) && !block.lines.is_empty() {
-            return None;
-        }
-        self.ends = if block.lines.is_empty() { between } else { block.around.1 };
-        for line in &block.lines {
-            if let Some(line) = line {
-                let steps = &block.with.steps[line.steps.start as usize..line.steps.end as usize];
-                match line.kind {
-                    Kind::Invoke => self.invoke(line.process, steps)?,
-                    Kind::Complete(outcome) => self.complete(line.process, outcome, steps, &block.with.elements)?,
-                }
-            } else {
-                self.others += 1;
+    fn push(&mut self, block: &Block<OfTransactions>, before: &Entries) -> Option<()> {
+        for (entry, line) in (before.len()..).zip(&block.lines) {
+            let Some(line) = line else { continue };
+            let steps = &block.with.steps[line.steps.start as usize..line.steps.end as usize];
+            match line.kind {
+                Kind::Invoke => self.invoke(entry, line.process, steps)?,
+                Kind::Complete(outcome) => self.complete(entry, line.process, outcome, steps, &block.with.elements)?,
             }
-            self.entries += 1;
         }
-        let room = self.history.steps.len() < ENTRIES as usize && self.history.elements.len() < ENTRIES as usize;
-        (self.entries < ENTRIES && room).then_some(())
+        (self.history.steps.len().max(self.history.elements.len()) < MAX_ENTRIES as usize).then_some(())
     }
 }
 
 impl Transactions {
-    fn invoke(&mut self, process: u32, steps: &[Micro]) -> Option<()> {
-        let at = process as usize;
-        if at >= self.processes.len() {
-            if at >= MOST {
-                return None;
-            }
-            self.processes.resize((at + 1).next_power_of_two(), None);
-        }
-        let busy = self.history.transactions.len() as u32 + 1;
-        if self.processes[at].replace(busy).unwrap_or(0) != 0 || steps.is_empty() {
+    fn invoke(&mut self, invoked: u32, process: u32, steps: &[Micro]) -> Option<()> {
+        let at = self.processes.number(process) as usize;
+        self.open.resize(self.processes.len(), 0);
+        let open = self.history.transactions.len() as u32 + 1;
+        if std::mem::replace(&mut self.open[at], open) != 0 || steps.is_empty() {
             return None;
         }
         let first = self.history.steps.len() as u32;
@@ -243,8 +234,7 @@ impl Transactions {
             };
             self.history.steps.push(Step { key, what });
         }
-        let (invoked, completed) = (self.entries, OPEN);
-        let outcome = Outcome::Info;
+        let (completed, outcome) = (OPEN, Outcome::Info);
         self.history.transactions.push(Transaction { process, first, invoked, completed, outcome });
         Some(())
     }
@@ -252,29 +242,23 @@ impl Transactions {
     /// The number of a key.
     #[inline]
     fn key(&mut self, key: u32) -> Option<u32> {
-        let at = key as usize;
-        if at >= self.numbers.len() {
-            if at >= MOST {
-                return None;
-            }
-            self.numbers.resize((at + 1).next_power_of_two(), 0);
-        }
-        if self.numbers[at] == 0 {
-            if key == NIL {
-                return None;
-            }
-            self.history.keys.push(key);
-            self.longest.push(Longest::default());
-            self.numbers[at] = self.history.keys.len() as u32;
-        }
-        Some(self.numbers[at] - 1)
+        let number = self.keys.number(key);
+        self.longest.resize(self.keys.len(), Longest::default());
+        (key != NIL).then_some(number)
     }
 
-    fn complete(&mut self, process: u32, outcome: Outcome, steps: &[Micro], elements: &[u32]) -> Option<()> {
-        let busy = self.processes.get_mut(process as usize)?.as_mut()?;
+    fn complete(
+        &mut self,
+        entry: u32,
+        process: u32,
+        outcome: Outcome,
+        steps: &[Micro],
+        elements: &[u32],
+    ) -> Option<()> {
+        let busy = &mut self.open[self.processes.get(process)? as usize];
         let at = std::mem::take(busy).checked_sub(1)? as usize;
         let transaction = &mut self.history.transactions[at];
-        (transaction.completed, transaction.outcome) = (self.entries, outcome);
+        (transaction.completed, transaction.outcome) = (entry, outcome);
         let first = transaction.first as usize;
         let asked = self.history.steps(at).len();
         if outcome != Outcome::Ok && steps.is_empty() {
@@ -287,7 +271,7 @@ impl Transactions {
         }
         for (at, Micro { verb, key, beside }) in (first..).zip(steps) {
             let step = self.history.steps[at];
-            if self.history.keys[step.key as usize] != *key {
+            if self.keys.value(step.key) != *key {
                 return None;
             }
             let what = match (step.what, verb, beside) {
@@ -337,28 +321,25 @@ impl Transactions {
         Some(What::List { from, length: new })
     }
 
-    /// What came of it; `None` if it was not plain after all.
-    pub(super) fn finish(self, format: Format) -> Option<Plain> {
+    /// `None` if the history needs the general reader.
+    pub(super) fn finish(mut self, format: Format, entries: Entries) -> Option<Parsed> {
         let [read, write, append] = self.verbs;
-        // What mixes lists and registers is for others to tell; so is what nobody read.
-        if self.order.contradicts() || write == append || !read || !self.seen {
+        // `History` has no line numbers of its own, and holds either lists or registers.
+        if !entries.are_lines() || write == append || !read || !self.seen {
             return None;
         }
-        // An example has every kind of micro-operation that there is.
-        let shown = |what: What| Step { key: 0, what };
-        let steps = vec![shown(What::Unseen), shown(if append { What::Append(1) } else { What::Write(1) })];
-        let example = Transaction { process: 0, first: 0, invoked: 0, completed: 1, outcome: Outcome::Ok };
-        let small = History { transactions: vec![example], steps, elements: Vec::new(), keys: vec![1] };
-        Some(Plain {
-            examples: examples(format, self.entries, false, vec![small.operation(0)]),
-            operations: [self.history.transactions.len(), self.ok, self.failed],
-            processes: self.processes.iter().flatten().count(),
-            keys: 0,
-            index: Vec::new(),
-            parts: 1,
-            silent: 0,
-            others: self.others,
-            history: Numbers::Transactions(self.history),
-        })
+        self.history.keys = self.keys.into_values();
+        let operations = self.history.transactions.len();
+        let counts = Counts { operations, ok: self.ok, failed: self.failed, processes: self.processes.len(), keys: 0 };
+        let update = if append { What::Append(1) } else { What::Write(1) };
+        let sample = entries.header(format, vec![example(update)]);
+        Some(Parsed::transactions(self.history, sample, counts, entries))
     }
+}
+
+/// A transaction with a read and an update, from which the model can be inferred.
+pub(super) fn example(update: What) -> crate::Operation {
+    let steps = [What::Unseen, update].map(|what| Step { key: 0, what }).to_vec();
+    let example = Transaction { process: 0, first: 0, invoked: 0, completed: 1, outcome: Outcome::Ok };
+    History { transactions: vec![example], steps, elements: Vec::new(), keys: vec![1] }.operation(0)
 }
