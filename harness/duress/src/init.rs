@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_kit::Start;
 
+use crate::bundle::text::shell_path;
 use crate::exit::Failure;
-use crate::{out, plugs, program};
+use crate::{out, outputs, plugs, program};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -46,7 +47,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     let start = starts().find(|start| start.kind == args.kind);
     let start = start.ok_or_else(|| Failure::Usage(format!("there is nothing to begin {} from", args.kind)))?;
     let path = |name: &str| args.dir.join(name);
-    let there = start.files.iter().map(|(name, _)| path(name)).find(|path| path.exists());
+    let there = start.files.iter().map(|(name, _)| path(name)).find(|path| path.symlink_metadata().is_ok());
     if let Some(there) = there.filter(|_| !args.force) {
         let message = format!("{} is there already; choose another --dir, or --force", there.display());
         return Err(Failure::Usage(message));
@@ -55,7 +56,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
     for (name, text) in start.files {
         // Its comments say how to run it, from the directory that it has here.
-        std::fs::write(path(name), text.replace(start.folder, "")).map_err(|e| failed(&path(name), e))?;
+        outputs::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
     }
     let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
     if args.json {
@@ -64,7 +65,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     }
     files.iter().for_each(|file| println!("wrote {file}"));
     let scenario = path(start.files[0].0);
-    let (name, file) = (program::name(), scenario.display());
+    let (name, file) = (program::name(), shell_path(&scenario));
     println!("\n{name} doctor {file}    proves each part of it alone\n{name} run {file}       runs it");
     Ok(ExitCode::SUCCESS)
 }

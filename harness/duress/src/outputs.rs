@@ -16,7 +16,7 @@ use duress_report::ci::{self, Promise, Told};
 
 use crate::args::ReportArgs;
 use crate::exit::{self, Failure};
-use crate::program;
+use crate::{options, program};
 
 /// The state of this process's report files.
 enum State {
@@ -33,6 +33,15 @@ fn state() -> MutexGuard<'static, State> {
 
 /// Marks the CI reports as unfinished, and empties `other`, a file in a format that cannot say so.
 pub(crate) fn begin(args: &ReportArgs, other: Option<&Path>) {
+    write_unfinished(args, Vec::new(), other);
+}
+
+/// Rewrites the CI reports with the results so far, still marked as unfinished, so that SIGKILL loses none of them.
+pub(crate) fn progress(args: &ReportArgs, finished: Vec<Told>) {
+    write_unfinished(args, finished, None);
+}
+
+fn write_unfinished(args: &ReportArgs, mut told: Vec<Told>, other: Option<&Path>) {
     // A pipe or a device keeps no old report, and its reader expects exactly one.
     let is_stored = |path: &Path| {
         !path.starts_with("/dev/fd")
@@ -40,7 +49,7 @@ pub(crate) fn begin(args: &ReportArgs, other: Option<&Path>) {
             && !path.metadata().is_ok_and(|found| !found.is_file())
     };
     let summary = "The command has not finished: it is still running, or it was interrupted or killed.";
-    let told = [whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary)];
+    told.push(whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary));
     let emptied = other.filter(|path| path.is_file()).map(|path| (path, String::new()));
     for (path, text) in render(args, &told).into_iter().chain(emptied).filter(|(path, _)| is_stored(path)) {
         if write(path, &text, false).is_err() {
@@ -132,6 +141,13 @@ pub(crate) fn write(path: &Path, text: &str, append: bool) -> io::Result<()> {
     }
     let mut file = File::options().create(true).write(true).append(append).truncate(!append).open(path)?;
     file.write_all(text.as_bytes())
+}
+
+/// Replaces a file whose name the user did not choose. A symbolic link of that name is replaced, not followed.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let partial = path.with_extension(format!("{}.part", options::fresh_seed()));
+    let written = File::create_new(&partial)?.write_all(bytes).and_then(|()| std::fs::rename(&partial, path));
+    written.inspect_err(|_| _ = std::fs::remove_file(&partial))
 }
 
 /// Prints the error of writing to `path`, if there is one, and returns whether there was none.

@@ -117,8 +117,6 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 
 /// Plays the scenario of somebody's run of real processes again.
 fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let scenario = Scenario::parse_bytes(scenario, "the bundle's scenario", &[], &plugs::all());
-    let scenario = scenario.map_err(|e| Failure::Usage(e.to_string()))?;
     let world = match args.world.as_deref() {
         Some(backends::SIM) => {
             return Err(Failure::Usage("this was a run of real processes: leave out --world sim".into()));
@@ -126,12 +124,7 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
         Some(world) => world,
         None => backends::default(),
     };
-    if plugs::of(&scenario)?.programs().is_some() && !args.allow_programs {
-        return Err(Failure::Usage(format!(
-            "the bundle's cluster consists of programs that it names itself. Read them, and say --allow-programs if they may run:\n{}",
-            scenario.to_yaml()
-        )));
-    }
+    let scenario = bundle::restore(&args.file, scenario, args.allow_programs, &args.out)?;
     if !args.json && version != env!("CARGO_PKG_VERSION") {
         println!("written by Duress {version}; this is {}", crate::version());
     }

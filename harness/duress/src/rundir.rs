@@ -7,6 +7,9 @@ use std::time::SystemTime;
 use crate::exit::Failure;
 use crate::out;
 
+/// The name of the link to a scenario's latest run.
+const LATEST: &str = "latest";
+
 /// The directory of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunDir(PathBuf);
@@ -14,8 +17,28 @@ pub(crate) struct RunDir(PathBuf);
 impl RunDir {
     /// Makes a new one, named after the present time in UTC.
     pub(crate) fn create(out: &Path, scenario: &str) -> Result<RunDir, Failure> {
+        let directory = RunDir::create_unlinked(out, scenario)?;
+        directory.make_latest();
+        Ok(directory)
+    }
+
+    /// Like [`RunDir::create`], but `latest` keeps pointing at the previous run until [`RunDir::make_latest`].
+    pub(crate) fn create_unlinked(out: &Path, scenario: &str) -> Result<RunDir, Failure> {
         let failed = |e| Failure::infrastructure(&format!("can't make a run directory in {}", out.display()), e);
         RunDir::made(out, scenario).map_err(failed)
+    }
+
+    /// Points `latest` at this run. Some file systems have no symbolic links, so a failure is only a warning.
+    pub(crate) fn make_latest(&self) {
+        let (Some(parent), Some(name)) = (self.0.parent(), self.0.file_name()) else { return };
+        if let Err(error) = link_latest(parent, name.as_ref()) {
+            eprintln!("warning: can't point {} at the new run: {error}", parent.join(LATEST).display());
+        }
+    }
+
+    /// The latest run in a scenario's folder: the target of `latest`, or the newest run if a copy has lost that link.
+    pub(crate) fn latest(parent: &Path) -> Option<RunDir> {
+        RunDir::open(&parent.join(LATEST)).ok().or_else(|| RunDir::open(&parent.join(newest(parent)?)).ok())
     }
 
     fn made(out: &Path, scenario: &str) -> io::Result<RunDir> {
@@ -28,7 +51,6 @@ impl RunDir {
             let path = parent.join(&name);
             match std::fs::create_dir(&path) {
                 Ok(()) => {
-                    link_latest(&parent, &name)?;
                     out::kept_in(&path);
                     return Ok(RunDir(path));
                 }
@@ -44,14 +66,10 @@ impl RunDir {
         // Whoever can't remove it has at least been told.
         let _ = std::fs::remove_dir_all(&self.0);
         let Some(parent) = self.0.parent() else { return };
-        if std::fs::read_link(parent.join("latest")).is_ok_and(|latest| Some(latest.as_os_str()) == self.0.file_name())
-        {
-            let others = std::fs::read_dir(parent).into_iter().flatten().flatten().filter(|one| one.path().is_dir());
-            let last =
-                others.filter_map(|one| one.file_name().into_string().ok()).filter(|name| name != "latest").max();
-            let _ = match last {
-                Some(last) => link_latest(parent, &last),
-                None => std::fs::remove_file(parent.join("latest")),
+        if std::fs::read_link(parent.join(LATEST)).is_ok_and(|latest| Some(latest.as_os_str()) == self.0.file_name()) {
+            let _ = match newest(parent) {
+                Some(last) => link_latest(parent, last.as_ref()),
+                None => std::fs::remove_file(parent.join(LATEST)),
             };
         }
     }
@@ -123,13 +141,92 @@ impl RunDir {
     }
 }
 
+/// The start time and sequence number in the name of a run directory, `20270131T120000Z` or `20270131T120000Z-2`. `None`
+/// for any other name.
+pub(crate) fn started(name: &str) -> Option<(SystemTime, u32)> {
+    let (stamp, sequence) = match name.split_once('-') {
+        Some((stamp, sequence)) => (stamp, sequence.parse().ok()?),
+        None => (name, 0),
+    };
+    if stamp.len() != 16 || !stamp.is_ascii() {
+        return None;
+    }
+    let [year, month, day_and_hour, minute, rest] = [0..4, 4..6, 6..11, 11..13, 13..16].map(|range| &stamp[range]);
+    let time = humantime::parse_rfc3339(&format!("{year}-{month}-{day_and_hour}:{minute}:{rest}")).ok()?;
+    Some((time, sequence))
+}
+
+/// The name of the run that started last in a scenario's folder.
+fn newest(parent: &Path) -> Option<String> {
+    let folders = std::fs::read_dir(parent).ok()?.flatten().filter(|entry| entry.path().is_dir());
+    let names = folders.filter_map(|entry| entry.file_name().into_string().ok());
+    names.filter_map(|name| Some((started(&name)?, name))).max().map(|(_, name)| name)
+}
+
 /// Points `latest` at a run, in one step: a reader sees the old link or the new one.
-fn link_latest(parent: &Path, name: &str) -> io::Result<()> {
-    let fresh = parent.join(format!(".latest-{}", std::process::id()));
+fn link_latest(parent: &Path, name: &Path) -> io::Result<()> {
+    let (latest, fresh) = (parent.join(LATEST), parent.join(format!(".latest-{}", std::process::id())));
     match std::fs::remove_file(&fresh) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
         _ => {}
     }
     std::os::unix::fs::symlink(name, &fresh)?;
-    std::fs::rename(&fresh, parent.join("latest"))
+    let linked = set_aside(&latest).and_then(|()| std::fs::rename(&fresh, &latest));
+    if linked.is_err() {
+        let _ = std::fs::remove_file(&fresh);
+    }
+    linked
+}
+
+/// Renames `latest` if it is a directory, as `cp -L`, zip and CI artifacts leave it. It may be the only copy of its run.
+fn set_aside(latest: &Path) -> io::Result<()> {
+    if !latest.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+        return Ok(());
+    }
+    let mut names = (1..1000).map(|number| latest.with_file_name(format!("{LATEST}-copy-{number}")));
+    let free = names.find(|path| path.symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
+    std::fs::rename(latest, free)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_generated_names_have_a_start_time() {
+        let (time, sequence) = started("20270131T120000Z-2").unwrap();
+        assert_eq!((time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs(), sequence), (1_801_396_800, 2));
+        assert!(started("20270131T120000Z-10") > started("20270131T120000Z-9"));
+        for name in ["latest", "20271331T120000Z", "äöüäöüäö", "20270131T120000Z-good", "20270131T120000Z.bak"]
+        {
+            assert_eq!(started(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_copied_store_takes_new_runs_and_loses_nothing() {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().join("kv");
+        for copy in ["latest-copy-1", "latest-copy-2"] {
+            let _ = std::fs::remove_file(folder.join(LATEST));
+            std::fs::create_dir_all(folder.join(LATEST)).unwrap();
+            std::fs::write(folder.join("latest/results.json"), copy).unwrap();
+            let run = RunDir::create(store.path(), "kv").unwrap();
+            assert_eq!(folder.join(LATEST).canonicalize().unwrap(), run.path());
+            assert_eq!(std::fs::read_to_string(folder.join(copy).join("results.json")).unwrap(), copy);
+        }
+    }
+
+    #[test]
+    fn a_renamed_run_never_becomes_the_latest() {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().canonicalize().unwrap().join("kv");
+        for name in ["baseline", "20200101T000000Z-9", "20200101T000000Z-10"] {
+            std::fs::create_dir_all(folder.join(name)).unwrap();
+        }
+        let newest = folder.join("20200101T000000Z-10");
+        assert_eq!(RunDir::latest(&folder).unwrap().path(), newest);
+        RunDir::create(store.path(), "kv").unwrap().withdraw();
+        assert_eq!(folder.join(LATEST).canonicalize().unwrap(), newest);
+    }
 }

@@ -18,6 +18,7 @@ mod rechecking;
 mod replay;
 mod robust;
 mod safety;
+mod stored;
 mod stories;
 mod support;
 mod systems;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::support::{beside_others, can_run, duress, eventually, finish, reap, start};
 
-const BOUND: Duration = Duration::from_secs(300);
+pub(crate) const BOUND: Duration = Duration::from_secs(300);
 
 /// A scenario for the simulator that is valid as it stands.
 const QUORUM: &str = "
@@ -21,36 +21,36 @@ faults: [{at: 200ms, lasts: 1500ms, partition: {links: [[n1, n2], [n1, n3]]}}]
 ";
 
 /// A working directory with its own list of clusters. It starts with [`QUORUM`] in `s.yaml`.
-struct Workspace(tempfile::TempDir);
+pub(crate) struct Workspace(tempfile::TempDir);
 
 impl Workspace {
-    fn new() -> Workspace {
+    pub(crate) fn new() -> Workspace {
         let workspace = Workspace(tempfile::tempdir().unwrap());
         workspace.write("s.yaml", QUORUM);
         workspace
     }
 
-    fn path(&self, file: &str) -> PathBuf {
+    pub(crate) fn path(&self, file: &str) -> PathBuf {
         self.0.path().join(file)
     }
 
-    fn read(&self, file: &str) -> String {
+    pub(crate) fn read(&self, file: &str) -> String {
         fs::read_to_string(self.path(file)).unwrap_or_default()
     }
 
-    fn write(&self, file: &str, text: &str) {
+    pub(crate) fn write(&self, file: &str, text: &str) {
         fs::write(self.path(file), text).unwrap();
     }
 
     /// A command whose arguments are separated by spaces.
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = duress(&line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>());
         command.current_dir(self.0.path()).env("XDG_RUNTIME_DIR", self.0.path()).env_remove("GITHUB_ACTIONS");
         command
     }
 
     /// The exit code of a command, and the JSON that it printed, if any.
-    fn run(&self, line: &str) -> (i32, Value) {
+    pub(crate) fn run(&self, line: &str) -> (i32, Value) {
         let output = finish(self.command(line), BOUND);
         eprint!("{line}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr));
         (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_default())
@@ -64,7 +64,7 @@ impl Drop for Workspace {
 }
 
 /// The directory of the last run of `s.yaml`.
-const RUN: &str = "duress-runs/s/latest";
+pub(crate) const RUN: &str = "duress-runs/s/latest";
 
 /// The report of one checker in the output of `--json`.
 fn report<'a>(output: &'a Value, checker: &str) -> &'a Value {

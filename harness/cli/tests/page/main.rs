@@ -50,6 +50,18 @@ fn a_report_is_used_by_keys() {
 /// A server that ends with the test.
 struct Server(Child);
 
+impl Server {
+    /// Serves the runs in `folder`, and returns the server with its URL.
+    fn start(folder: &Path, flags: &[&str]) -> (Server, String) {
+        let mut command = duress();
+        command.arg("serve").arg(folder).args(["--listen", "127.0.0.1:0"]).args(flags).stdout(Stdio::piped());
+        let mut server = Server(command.spawn().unwrap());
+        let mut line = String::new();
+        BufReader::new(server.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        (server, line.split_whitespace().next().expect("an address").into())
+    }
+}
+
 impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.0.kill();
@@ -64,19 +76,14 @@ fn the_list_of_runs_is_searched_and_leads_to_reports() {
     report(folder.path());
     let good = ["run", "--world", "sim", "--seed", "1", "--time", "2s", "--faults", "crash", "--out"];
     assert!(duress().args(good).arg(folder.path()).stdout(Stdio::null()).status().unwrap().success());
-    let mut command = duress();
-    command.arg("serve").arg(folder.path()).args(["--listen", "127.0.0.1:0"]).stdout(Stdio::piped());
-    let mut server = Server(command.spawn().unwrap());
-    let mut said = String::new();
-    BufReader::new(server.0.stdout.take().unwrap()).read_line(&mut said).unwrap();
-    let address = said.split_whitespace().next().expect("an address");
+    let (_server, address) = Server::start(folder.path(), &[]);
     let found = |count: usize| {
         browser.until(&format!("document.querySelectorAll('.list td a[href*=report]').length === {count}"));
     };
     for (filter, choice, count) in
         [("fault", "loss", 0), ("target", "paxos", 1), ("fault", "crash", 1), ("outcome", "bug", 1)]
     {
-        browser.open(address);
+        browser.open(&address);
         found(2);
         browser.write(&format!("select[name={filter}]"), choice);
         browser.click("form.search button");
@@ -84,5 +91,37 @@ fn the_list_of_runs_is_searched_and_leads_to_reports() {
     }
     browser.click(".list td a[href*=report]");
     browser.until("document.querySelector('header.invalid h1')");
+    // The report's own script works in the sandbox.
+    browser.press('n');
+    browser.until("told.textContent.startsWith('1 of ')");
     assert_eq!(browser.complaints(), Vec::<String>::new());
+}
+
+#[test]
+fn a_received_run_cannot_read_the_server_or_start_programs_without_consent() {
+    let Some(browser) = Browser::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let run = folder.path().join("received/20200101T000000Z");
+    std::fs::create_dir_all(&run).unwrap();
+    let page = "<script>fetch('/').then(() => document.title = 'read', () => document.title = 'blocked')</script>";
+    let scenario = "name: received\ntarget: {kind: exec, command: ['true'], port: 1, client: {command: ['true']}}";
+    for (name, text) in [("report.html", page), ("scenario.yaml", scenario), ("results.json", r#"{"verdict":"valid"}"#)]
+    {
+        std::fs::write(run.join(name), text).unwrap();
+    }
+    let (_server, address) = Server::start(folder.path(), &[]);
+    browser.open(&address);
+    browser.click(".list td a[href*=report]");
+    browser.until("['read', 'blocked'].includes(document.title)");
+    assert_eq!([browser.value("document.title"), browser.value("window.origin")], ["blocked", "null"]);
+
+    browser.open(&address);
+    browser.click("button[form=again]");
+    browser.until("document.body.innerText.includes('--allow-programs')");
+
+    // With consent the server starts the scenario and returns to the list. Without a log, it counts as simulated.
+    let (_trusting, address) = Server::start(folder.path(), &["--allow-programs"]);
+    browser.open(&format!("{address}?q=received"));
+    browser.click("button[form=again]");
+    browser.until("location.pathname === '/' && location.search === ''");
 }

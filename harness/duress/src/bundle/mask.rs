@@ -1,134 +1,191 @@
-//! What is left out of a bundle because it is nobody's business.
+//! Masks the records of a run: history, results, logs and report. JSON and HTML are masked only inside their strings and
+//! text nodes, so they stay well-formed and the history keeps its verdict.
 
-use duress_scenario::Scenario;
+use aho_corasick::{AhoCorasick, BuildError};
+use duress_report::html::Escaped;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// Words that become others wherever they stand.
-pub(super) struct Mask(Vec<Word>);
+use super::detect::{self, Syntax};
+use super::secrets::{Secrets, is_distinctive, splice, stands_alone, token};
 
-struct Word {
-    /// What it is, for whoever wants to know.
-    what: String,
-    from: Vec<u8>,
-    to: &'static [u8],
+/// Fields whose values are Duress's own vocabulary.
+const VOCABULARY: [&str; 10] =
+    ["type", "f", "node", "host", "phase", "stage", "verdict", "class", "checker", "outcome"];
+/// Fields that hold a workload's data, in which distinct values must stay distinct.
+const DATA: [&str; 2] = ["key", "value"];
+
+/// The details of the machine on which a bundle is made.
+#[derive(Default)]
+pub(super) struct Machine {
+    pub(super) directory: String,
+    pub(super) home: String,
+    pub(super) name: String,
+    /// The environment, which programs inherit and may log.
+    pub(super) variables: Vec<(String, String)>,
 }
 
-/// A variable whose name has one of these in it holds a secret.
-const SECRETS: [&str; 7] = ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL", "AUTH", "DSN"];
+impl Machine {
+    pub(super) fn this() -> Machine {
+        let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let variables =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Machine {
+            directory: std::env::current_dir().unwrap_or_default().display().to_string(),
+            home: std::env::home_dir().unwrap_or_default().display().to_string(),
+            name: name.trim().to_owned(),
+            variables: variables.collect(),
+        }
+    }
+}
 
-/// Shorter words would be found where they mean something else.
-const SHORTEST: usize = 4;
+/// Replaces credentials and details of the machine.
+pub(super) struct Mask {
+    searcher: AhoCorasick,
+    /// The replacement of each pattern of `searcher`.
+    replacements: Vec<String>,
+    /// What is masked, for the user.
+    pub(super) descriptions: Vec<String>,
+}
 
 impl Mask {
-    /// The home directory, the present one, the host's name, and secrets that the scenario gives to programs.
-    pub(super) fn of(scenario: &Scenario) -> Mask {
-        let mut words = Vec::new();
-        let mut add = |what: String, from: &str, to: &'static [u8]| {
-            if from.len() >= SHORTEST {
-                // As it stands in plain text, in JSON, and in a page.
-                let json = serde_json::to_string(from).unwrap_or_default().trim_matches('"').to_owned();
-                let page = from.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
-                let mut forms = vec![from.to_owned(), json, page];
-                forms.sort();
-                forms.dedup();
-                words.extend(forms.into_iter().map(|from| Word { what: what.clone(), from: from.into_bytes(), to }));
+    pub(super) fn new(secrets: &Secrets, machine: &Machine) -> Result<Mask, BuildError> {
+        let (mut patterns, mut replacements) = (Vec::new(), Vec::new());
+        let mut add = |value: &str, replacement: &str| {
+            for spelling in spellings(value).into_iter().filter(|spelling| is_distinctive(spelling)) {
+                patterns.push(spelling);
+                replacements.push(replacement.to_owned());
             }
         };
-        for (name, value) in secrets(&scenario.to_yaml()) {
-            add(format!("the value of {name}"), &value, b"***");
+        let mut descriptions = Vec::new();
+        for secret in secrets.iter() {
+            add(&secret.value, &token(&secret.variable));
+            descriptions.push(format!("the value of {} ({})", secret.variable, secret.origin));
         }
-        if let Ok(here) = std::env::current_dir() {
-            add("the present directory (now .)".into(), &here.display().to_string(), b".");
+        for (name, value) in &machine.variables {
+            let found = detect::in_value(name, value).filter(|found| found.range.len() >= 8);
+            found.into_iter().for_each(|found| add(&value[found.range], "***"));
         }
-        add("the home directory (now ~)".into(), &std::env::var("HOME").unwrap_or_default(), b"~");
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        add("this machine's name".into(), host.trim(), b"this-machine");
-        // Of two that overlap the longer one.
-        words.sort_by_key(|word| std::cmp::Reverse(word.from.len()));
-        Mask(words)
-    }
-
-    /// What is masked, in words, each once.
-    pub(super) fn what(&self) -> impl Iterator<Item = &str> {
-        let mut known = std::collections::BTreeSet::new();
-        self.0.iter().map(|word| word.what.as_str()).filter(move |what| known.insert(*what))
-    }
-
-    /// Masks a line, and says how often.
-    pub(super) fn apply(&self, line: &mut Vec<u8>) -> usize {
-        let mut count = 0;
-        for Word { from, to, .. } in &self.0 {
-            // What stands there now is not looked at again: it may have the word in it.
-            let mut done = 0;
-            while let Some(at) = line[done..].windows(from.len()).position(|part| part == from) {
-                let at = done + at;
-                line.splice(at..at + from.len(), to.iter().copied());
-                done = at + to.len();
-                count += 1;
+        for (value, replacement, description) in [
+            (&machine.directory, ".", "the current directory (now .)"),
+            (&machine.home, "~", "the home directory (now ~)"),
+            (&machine.name, "this-machine", "this machine's name"),
+        ] {
+            if is_distinctive(value) {
+                add(value, replacement);
+                descriptions.push(description.into());
             }
         }
-        count
+        Ok(Mask { searcher: AhoCorasick::new(patterns)?, replacements, descriptions })
+    }
+
+    /// Masks free text, and counts the replacements.
+    pub(super) fn text(&self, text: &str) -> (String, usize) {
+        self.apply(text, true)
+    }
+
+    /// Masks the known values and, with `by_position`, also unknown credentials such as the `x` of `password=x`.
+    fn apply(&self, text: &str, by_position: bool) -> (String, usize) {
+        let known = self.searcher.find_overlapping_iter(text).filter(|found| stands_alone(text, &found.range()));
+        let mut edits: Vec<_> =
+            known.map(|found| (found.range(), self.replacements[found.pattern()].clone())).collect();
+        if by_position && text.contains([' ', '=', ':']) {
+            edits.extend(detect::in_text(text, Syntax::Prose).into_iter().map(|found| (found.range, "***".into())));
+        }
+        splice(text, edits)
+    }
+
+    /// Masks the strings in complete lines of JSON. Everything else is copied byte for byte.
+    pub(super) fn json(&self, json: &str) -> (String, usize) {
+        let (mut edits, mut count, mut field, mut at) = (Vec::new(), 0, "", 0);
+        while let Some(start) = json[at..].find('"').map(|offset| at + offset) {
+            let Some(end) = literal_end(json, start) else {
+                // The last line of a killed run may end inside a string.
+                let (masked, more) = self.text(&json[start..]);
+                count += more;
+                edits.push((start..json.len(), masked));
+                break;
+            };
+            at = end;
+            let raw = &json[start + 1..end - 1];
+            let is_field = json[end..].trim_start().starts_with(':');
+            if is_field {
+                field = raw;
+            }
+            let is_word = || raw.bytes().all(|byte| byte.is_ascii_lowercase() || b"_-".contains(&byte));
+            if (is_field || VOCABULARY.contains(&field)) && is_word() {
+                continue;
+            }
+            let decoded = raw.contains('\\').then(|| serde_json::from_str::<String>(&json[start..end]).ok()).flatten();
+            let (masked, more) = self.apply(decoded.as_deref().unwrap_or(raw), !DATA.contains(&field));
+            if more > 0 {
+                count += more;
+                // Escaping `<` keeps the text inert in a report's script element.
+                edits.push((start..end, serde_json::Value::from(masked).to_string().replace('<', "\\u003c")));
+            }
+        }
+        (splice(json, edits).0, count)
+    }
+
+    /// Masks an HTML report's text and data, and replaces its copy of the scenario with `scenario`.
+    pub(super) fn html(&self, html: &str, scenario: Option<&str>) -> (String, usize) {
+        let (mut result, mut count, mut rest) = (String::new(), 0, html);
+        while !rest.is_empty() {
+            let tag_length = if rest.starts_with('<') { rest.find('>').map_or(0, |at| at + 1) } else { 0 };
+            let (tag, after) = rest.split_at(tag_length);
+            let closing = ["</script", "</style"]
+                .into_iter()
+                .find(|closing| tag.get(1..).is_some_and(|tag| tag.starts_with(&closing[2..])));
+            let length =
+                if tag.is_empty() { after.find('<').filter(|at| *at > 0) } else { after.find(closing.unwrap_or("<")) };
+            let (content, after) = after.split_at(length.unwrap_or(after.len()));
+            let (masked, more) = match closing {
+                Some(_) if tag.contains("application/json") => self.json(content),
+                Some(_) => (content.to_owned(), 0),
+                None if tag == "<pre>" && content.starts_with("name: ") && content.contains("\ntarget:") => {
+                    (scenario.map_or_else(|| content.to_owned(), |scenario| Escaped(scenario).to_string()), 0)
+                }
+                None => match self.text(&unescape(content)) {
+                    (_, 0) => (content.to_owned(), 0),
+                    (masked, more) => (Escaped(&masked).to_string(), more),
+                },
+            };
+            result.extend([tag, &masked]);
+            (rest, count) = (after, count + more);
+        }
+        (result, count)
     }
 }
 
-/// Variables of a scenario's `environment` that hold secrets, with their values.
-fn secrets(yaml: &str) -> Vec<(String, String)> {
-    fn look(value: &serde_yaml::Value, inside: bool, found: &mut Vec<(String, String)>) {
-        let serde_yaml::Value::Mapping(map) = value else { return };
-        for (key, value) in map {
-            let name = key.as_str().unwrap_or_default();
-            match value {
-                serde_yaml::Value::String(text) if inside => {
-                    let upper = name.to_ascii_uppercase();
-                    if SECRETS.iter().any(|secret| upper.contains(secret)) {
-                        found.push((name.to_owned(), text.clone()));
-                    }
-                }
-                // A Compose target holds its resolved project here, with `$` doubled.
-                serde_yaml::Value::String(text)
-                    if name == "file" && duress_scenario::nested_too_deep(text).is_none() =>
-                {
-                    let project: serde_yaml::Value = serde_yaml::from_str(text).unwrap_or_default();
-                    let mut inner = Vec::new();
-                    look(&project["services"], false, &mut inner);
-                    for (name, secret) in project["secrets"].as_mapping().into_iter().flatten() {
-                        inner.extend(name.as_str().zip(secret["content"].as_str()).map(|(n, v)| (n.into(), v.into())));
-                    }
-                    found.extend(inner.iter().map(|(name, value)| (name.clone(), value.replace("$$", "$"))));
-                    found.extend(inner.into_iter().filter(|(_, value)| value.contains('$')));
-                }
-                other => look(other, inside || name == "environment", found),
-            }
+/// The index after the closing quote of the JSON string that opens at `start`.
+fn literal_end(json: &str, start: usize) -> Option<usize> {
+    let mut at = start + 1;
+    loop {
+        match json.as_bytes().get(at)? {
+            b'\\' => at += 2,
+            b'"' => return Some(at + 1),
+            _ => at += 1,
         }
     }
-    let mut found = Vec::new();
-    look(&serde_yaml::from_str(yaml).unwrap_or_default(), false, &mut found);
-    found
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The inverse of [`Escaped`].
+fn unescape(html: &str) -> String {
+    let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&amp;", "&")];
+    entities.iter().fold(html.to_owned(), |text, (entity, character)| text.replace(entity, character))
+}
 
-    #[test]
-    fn secrets_are_found_in_a_compose_project() {
-        let yaml = "target:\n  file: |\n    services: {db: {environment: {PASSWORD: a$$b, MODE: local}}}\n    \
-                    secrets: {tls: {content: private}}\n";
-        let values: Vec<String> = secrets(yaml).into_iter().map(|(_, value)| value).collect();
-        assert_eq!(values, ["a$b", "private", "a$$b"]);
-    }
-
-    #[test]
-    fn secrets_are_found_by_their_names_and_masked_everywhere() {
-        let yaml = "target:\n  environment: {DB_PASSWORD: 'hunter\"2', MODE: local}\n";
-        let found = secrets(yaml);
-        assert_eq!(found, [("DB_PASSWORD".to_owned(), "hunter\"2".to_owned())]);
-        let word = |from: &str| Word { what: "it".into(), from: from.into(), to: b"***" };
-        let mask = Mask(vec![word("hunter2"), word("/home/ada")]);
-        let mut line = b"hunter2 in /home/ada/x, hunter2".to_vec();
-        assert_eq!((mask.apply(&mut line), &line[..]), (3, &b"*** in ***/x, ***"[..]));
-        assert_eq!(mask.what().collect::<Vec<_>>(), ["it"]);
-        let named = Mask(vec![Word { what: "it".into(), from: "machine".into(), to: b"this-machine" }]);
-        let mut line = b"machine, machine".to_vec();
-        assert_eq!((named.apply(&mut line), &line[..]), (2, &b"this-machine, this-machine"[..]));
-    }
+/// The ways in which programs and printed commands spell a value. Logs are masked by line, so each long line counts too.
+fn spellings(value: &str) -> std::collections::BTreeSet<String> {
+    const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    let json = serde_json::Value::from(value).to_string();
+    let escaped = [
+        value.to_owned(),
+        json[1..json.len() - 1].to_owned(),
+        value.replace('\'', "''"),
+        value.replace('\'', "'\\''"),
+        value.replace('$', "$$"),
+        utf8_percent_encode(value, URL_ESCAPED).to_string(),
+        percent_decode_str(value).decode_utf8_lossy().into_owned(),
+    ];
+    escaped.into_iter().chain(value.lines().filter(|line| line.len() >= 16).map(str::to_owned)).collect()
 }

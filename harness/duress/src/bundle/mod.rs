@@ -1,32 +1,44 @@
 //! `duress bundle`: everything that a maintainer needs of a run or a finding, in one file.
 //!
 //! A bundle is a zip archive: `ISSUE.md`, which says what is wrong to somebody who never heard of Duress;
-//! `manifest.json`; and the run's own files. What tells of the machine's owner is masked, and said.
+//! `manifest.json`; the run's own files; and the files that its scenario refers to.
+//!
+//! The scenario and its files must run again, so [`portable`] masks them reversibly and [`restore`] undoes that. The run's
+//! records are only read, and [`mask`] also removes details of the machine from them.
 
+mod archive;
+mod detect;
+mod files;
 mod issue;
 mod mask;
 mod open;
+mod portable;
+mod restore;
+mod secrets;
+pub(crate) mod text;
 
 use std::fs::File;
-use std::hash::Hasher;
-use std::io::{self, BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 use duress_hunt::{BUDGET, Case, Repro, judge, target_checkers};
 use serde_json::json;
-use zip::write::SimpleFileOptions;
-use zip::{CompressionMethod, ZipWriter};
 
 pub(crate) use self::open::{Bundled, is_bundle, open};
+pub(crate) use self::restore::restore;
 
-use self::mask::Mask;
+use self::archive::{Contents, Listed};
+use self::issue::Issue;
+use self::mask::{Machine, Mask};
+use self::portable::Portable;
+use self::secrets::Secrets;
 use crate::check::input::Input;
 use crate::exit::Failure;
 use crate::rundir::RunDir;
 use crate::simulated::simulator;
-use crate::{options, out, plugs, program};
+use crate::{options, out, plugs};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -47,6 +59,9 @@ pub(crate) struct BundleArgs {
     /// Say what would be in it, and write nothing
     #[arg(long)]
     dry_run: bool,
+    /// Leave out the scripts, configuration and other files that the scenario refers to
+    #[arg(long)]
+    no_files: bool,
     /// Print what is in it as JSON
     #[arg(long)]
     json: bool,
@@ -73,80 +88,106 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     let (name, mut parts, repro) = gather(&args.from)?;
     let scenario = match &repro {
         Some(repro) => repro.case.scenario.clone(),
-        None => options::stored(&RunDir::open(&args.from).map_err(|e| Failure::Usage(e.to_string()))?)?,
+        None => options::stored(&run_directory(&args.from)?)?,
     };
     let results = parts.iter().find(|part| part.name == "results.json").and_then(|part| match &part.from {
         From::File(path, _) => serde_json::from_slice(&std::fs::read(path).ok()?).ok(),
         From::Text(text) => serde_json::from_str(text).ok(),
     });
-    let mask = Mask::of(&scenario);
-    let simulated = is_simulated(&args.from);
-    parts.push(Part {
-        name: "ISSUE.md".into(),
-        from: From::Text(issue::text(&scenario, repro.as_ref(), results.as_ref(), simulated)),
-    });
-    let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("duress-{name}.zip")));
-    if args.json && !args.dry_run && output.as_os_str() == "-" {
+    let default_name = PathBuf::from(format!("duress-{name}.zip"));
+    let output = args.output.as_ref().unwrap_or(&default_name);
+    let is_stdout = output.as_os_str() == "-";
+    if args.json && !args.dry_run && is_stdout {
         return Err(Failure::Usage("--json and `-o -` both want the standard output; name a file by -o".into()));
     }
-    let special = output.as_os_str() == "-" || output.metadata().is_ok_and(|there| !there.is_file());
-    let written = if args.dry_run || special {
-        write(&parts, &mask, simulated, io::Cursor::new(Vec::new())).and_then(|(listed, whole)| {
-            match () {
-                () if args.dry_run => {}
-                // A device, or whoever reads from a pipe.
-                () if output.as_os_str() == "-" => io::stdout().write_all(whole.get_ref())?,
-                () => File::options().write(true).open(&output)?.write_all(whole.get_ref())?,
-            }
-            Ok(listed)
-        })
-    } else {
-        // A bundle that is cut short is none: it gets its name when it is whole.
-        let fresh = output.with_extension("zip.part");
-        File::create(&fresh).and_then(|file| write(&parts, &mask, simulated, BufWriter::new(file))).and_then(
-            |(listed, mut to)| {
-                to.flush()?;
-                std::fs::rename(&fresh, &output).map(|()| listed)
-            },
-        )
+    let has_programs = plugs::of(&scenario)?.programs().is_some();
+    let portable = has_programs.then(|| Portable::new(&scenario.to_yaml(), !args.no_files)).transpose();
+    let portable = portable.map_err(|e| Failure::infrastructure("can't mask the scenario", e))?;
+    let no_secrets = Secrets::default();
+    let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
+    let mask = Mask::new(secrets, &Machine::this()).map_err(|e| Failure::infrastructure("can't mask the run", e))?;
+    if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
+        eprintln!("warning: {} is left out, because credentials in captured frames can't be masked", RunDir::CAPTURE);
+    }
+    let simulated = is_simulated(&args.from);
+    let issue = Issue {
+        scenario: &scenario,
+        repro: repro.as_ref(),
+        results: results.as_ref(),
+        portable: portable.as_ref(),
+        mask: &mask,
+        simulated,
     };
-    let listed = written.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
+    let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
+    let command = issue.command(output);
+    parts.push(Part { name: "ISSUE.md".into(), from: From::Text(issue.text(attachment)) });
+    let contents = Contents { parts, portable, mask, simulated };
+    let listed = store(&contents, output, args.dry_run);
+    let listed = listed.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
     if args.json {
-        let files: Vec<_> = listed
-            .iter()
-            .map(|(name, bytes, masked)| json!({ "name": name, "bytes": bytes, "masked": masked }))
-            .collect();
-        let masked: Vec<_> = mask.what().collect();
-        out::json(
-            "bundle",
-            Some(&scenario),
-            json!({ "file": (!args.dry_run).then_some(output), "files": files, "masked": masked }),
-        );
-        return Ok(ExitCode::SUCCESS);
-    }
-    if output.as_os_str() == "-" && !args.dry_run {
-        return Ok(ExitCode::SUCCESS);
-    }
-    for (name, bytes, masked) in &listed {
-        let masked = if *masked > 0 { format!("  {masked} masked") } else { String::new() };
-        println!("{:>10.1} KiB  {name}{masked}", *bytes as f64 / 1024.0);
-    }
-    println!("\nmasked: {}", mask.what().collect::<Vec<_>>().join("; "));
-    if args.dry_run {
+        let file = |file: &Listed| json!({ "name": file.name, "bytes": file.bytes, "masked": file.masked });
+        let files: Vec<_> = listed.iter().map(file).collect();
+        let written = (!args.dry_run).then(|| output.to_string_lossy());
+        let masked = &contents.mask.descriptions;
+        out::json("bundle", Some(&scenario), json!({ "file": written, "files": files, "masked": masked }));
+    } else if args.dry_run {
+        print_listing(&contents, &listed);
         println!("nothing was written");
-    } else {
-        println!(
-            "{}: attach it, and begin with its ISSUE.md\nreplay: {} replay {0}",
-            output.display(),
-            program::name()
-        );
+    } else if !is_stdout {
+        print_listing(&contents, &listed);
+        println!("{}: attach it, and begin with its ISSUE.md\nreplay: {command}", output.display());
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// Writes the bundle to `output`, which may be `-`, a pipe or a device.
+fn store(contents: &Contents, output: &Path, dry_run: bool) -> io::Result<Vec<Listed>> {
+    let is_stdout = output.as_os_str() == "-";
+    // `/dev/stdout` may lead to a regular file, and must not be replaced.
+    let is_descriptor = ["/dev/stdout", "/dev/fd", "/proc"].iter().any(|start| output.starts_with(start));
+    if dry_run || is_stdout || is_descriptor || output.metadata().is_ok_and(|there| !there.is_file()) {
+        let (listed, whole) = contents.write(io::Cursor::new(Vec::new()))?;
+        match () {
+            () if dry_run => {}
+            () if is_stdout => io::stdout().write_all(whole.get_ref())?,
+            () => File::options().write(true).open(output)?.write_all(whole.get_ref())?,
+        }
+        return Ok(listed);
+    }
+    // The bundle gets its name only when it is complete. `create_new` never follows a link.
+    let partial = output.with_extension(format!("zip.{}.part", options::fresh_seed()));
+    let written = contents.write(BufWriter::new(File::create_new(&partial)?)).and_then(|(listed, mut to)| {
+        to.flush()?;
+        std::fs::rename(&partial, output).map(|()| listed)
+    });
+    written.inspect_err(|_| _ = std::fs::remove_file(&partial))
+}
+
+fn print_listing(contents: &Contents, listed: &[Listed]) {
+    for Listed { name, bytes, masked } in listed {
+        let masked = if *masked > 0 { format!("  {masked} masked") } else { String::new() };
+        println!("{:>10.1} KiB  {name}{masked}", *bytes as f64 / 1024.0);
+    }
+    println!("\nmasked: {}", contents.mask.descriptions.join("; "));
+    for path in contents.portable.iter().flat_map(|portable| &portable.external) {
+        println!("not included: {}", path.display());
+    }
+}
+
+/// The run or hunt at `from`, which may also be a scenario's folder of runs.
+fn run_directory(from: &Path) -> Result<RunDir, Failure> {
+    match RunDir::open(from) {
+        Ok(directory) if directory.scenario().is_file() => Ok(directory),
+        _ => match Input::find(from)? {
+            Input::Run(directory) => Ok(directory),
+            _ => Err(Failure::Usage(format!("{} is neither a run, a hunt nor a finding", from.display()))),
+        },
+    }
+}
+
 /// Whether this is a run of the simulator.
 fn is_simulated(from: &Path) -> bool {
-    RunDir::open(from).is_ok_and(|directory| directory.is_simulated())
+    from.is_dir() && run_directory(from).is_ok_and(|directory| directory.is_simulated())
 }
 
 type Gathered = (String, Vec<Part>, Option<Repro>);
@@ -158,18 +199,11 @@ fn gather(from: &Path) -> Result<Gathered, Failure> {
         let part = Part { name: "finding.repro.yaml".into(), from: From::File(from.into(), LONGEST) };
         return Ok((repro.case.scenario.name.clone(), vec![part], Some(repro)));
     }
-    let directory = match RunDir::open(from) {
-        Ok(directory) if directory.scenario().is_file() => directory,
-        // It may be the folder of several runs.
-        _ => match Input::find(from)? {
-            Input::Run(directory) => directory,
-            _ => return Err(Failure::Usage(format!("{} is neither a run, a hunt nor a finding", from.display()))),
-        },
-    };
+    let directory = run_directory(from)?;
     let mut parts = Vec::new();
     let mut add = |name: String, path: PathBuf, most: u64| {
-        // Links lead to who knows where.
-        if path.symlink_metadata().is_ok_and(|found| found.is_file()) {
+        // A link anywhere in the path of a received run could lead to any file of this machine.
+        if path.canonicalize().is_ok_and(|real| real == path && real.is_file()) {
             parts.push(Part { name, from: From::File(path, most) });
         }
     };
@@ -233,75 +267,5 @@ fn simulated(directory: &RunDir) -> Result<Option<Repro>, Failure> {
     }))
 }
 
-/// A file's name, its length, and how much in it was masked.
-type Listed = (String, u64, usize);
-
-fn write<W: Write + Seek>(parts: &[Part], mask: &Mask, simulated: bool, to: W) -> io::Result<(Vec<Listed>, W)> {
-    let mut zip = ZipWriter::new(to);
-    let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated).large_file(true);
-    let mut listed = Vec::new();
-    let mut hashes = serde_json::Map::new();
-    for part in parts {
-        zip.start_file(&part.name, options)?;
-        let mut digest = duress_sim::Digest::default();
-        let (mut bytes, mut masked) = (0, 0);
-        let mut lines = lines(&part.from)?;
-        let mut line = Vec::new();
-        while lines.read_until(b'\n', &mut line)? > 0 {
-            if part.name != RunDir::CAPTURE {
-                masked += mask.apply(&mut line);
-            }
-            digest.write(&line);
-            bytes += line.len() as u64;
-            zip.write_all(&line)?;
-            line.clear();
-        }
-        hashes.insert(part.name.clone(), json!({ "bytes": bytes, "xxh3": format!("{:016x}", digest.finish()) }));
-        listed.push((part.name.clone(), bytes, masked));
-    }
-    let manifest = json!({
-        "format": open::FORMAT,
-        "duress": env!("CARGO_PKG_VERSION"),
-        "commit": crate::commit(),
-        "machine": machine(),
-        "simulated": simulated,
-        "files": hashes,
-    });
-    zip.start_file(open::MANIFEST, options)?;
-    zip.write_all(format!("{manifest:#}\n").as_bytes())?;
-    Ok((listed, zip.finish()?))
-}
-
-/// The end of a file, from a line's beginning.
-fn lines(from: &From) -> io::Result<Box<dyn BufRead + '_>> {
-    match from {
-        From::Text(text) => Ok(Box::new(text.as_bytes())),
-        From::File(path, most) => {
-            let mut file = File::open(path)?;
-            let skipped = file.metadata()?.len().saturating_sub(*most);
-            file.seek(SeekFrom::Start(skipped))?;
-            let mut lines = BufReader::with_capacity(1 << 18, file);
-            if skipped > 0 {
-                lines.read_until(b'\n', &mut Vec::new())?;
-            }
-            Ok(Box::new(lines))
-        }
-    }
-}
-
-/// What may matter of the machine, and tells nothing of whose it is.
-fn machine() -> serde_json::Value {
-    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-    let memory =
-        read("/proc/meminfo").lines().next().and_then(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok());
-    let system = read("/etc/os-release");
-    let system =
-        system.lines().find_map(|line| line.strip_prefix("PRETTY_NAME=")).unwrap_or_default().trim_matches('"');
-    json!({
-        "kernel": read("/proc/sys/kernel/osrelease").trim(),
-        "system": system,
-        "architecture": std::env::consts::ARCH,
-        "cores": std::thread::available_parallelism().map_or(1, usize::from),
-        "memory_mb": memory.map(|kib| kib / 1024),
-    })
-}
+#[cfg(test)]
+mod tests;

@@ -1,24 +1,28 @@
-//! Bundles from anywhere: data, of which two or three small files are read by their names. Nothing is unpacked.
+//! Reads bundles, which may come from anyone. Files are read by name, and every read is bounded.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_checkers::{Results, Verdict};
 use serde_json::Value;
 use zip::ZipArchive;
 
+use super::files::FOLDER;
 use crate::exit::Failure;
 
-/// The version of the format.
-pub(super) const FORMAT: u64 = 1;
+/// The format of a bundle whose scenario runs as it is.
+pub(super) const PLAIN_FORMAT: u64 = 1;
+/// The format of a bundle whose scenario has tokens and files of its own.
+pub(super) const PORTABLE_FORMAT: u64 = 2;
 /// The file that says what made a bundle.
 pub(super) const MANIFEST: &str = "manifest.json";
 
-/// No file that is read of a bundle is longer, whatever its archive says.
-const LONGEST: u64 = 16 << 20;
-/// A bundle with more files than this is none.
-const FILES: usize = 10_000;
+/// The limit on the manifest, the scenario, the results and a repro, whatever size the archive declares.
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
+/// The limit on the entries of the archive.
+const MAX_ENTRIES: usize = 10_000;
 
 /// What a bundle is about.
 pub(crate) enum Bundled {
@@ -34,37 +38,83 @@ pub(crate) fn is_bundle(path: &Path) -> bool {
     File::open(path).and_then(|mut file| file.read_exact(&mut begin)).is_ok() && begin == *b"PK\x03\x04"
 }
 
+/// An open bundle.
+pub(super) struct Archive {
+    path: PathBuf,
+    zip: ZipArchive<BufReader<File>>,
+    manifest: Value,
+}
+
+fn invalid(path: &Path, reason: &dyn Display) -> Failure {
+    Failure::Usage(format!("{} is not a valid bundle: {reason}", path.display()))
+}
+
+impl Archive {
+    pub(super) fn open(path: &Path) -> Result<Archive, Failure> {
+        let file = File::open(path).map_err(|e| invalid(path, &e))?;
+        let zip = ZipArchive::new(BufReader::new(file)).map_err(|e| invalid(path, &e))?;
+        if zip.len() > MAX_ENTRIES {
+            return Err(invalid(path, &format!("it has {} files, and the limit is {MAX_ENTRIES}", zip.len())));
+        }
+        let mut archive = Archive { path: path.to_owned(), zip, manifest: Value::Null };
+        let manifest = archive.read(MANIFEST, MAX_DOCUMENT_BYTES)?;
+        archive.manifest = serde_json::from_slice(&manifest).map_err(|e| invalid(path, &e))?;
+        match &archive.manifest["format"] {
+            format if *format == PLAIN_FORMAT || *format == PORTABLE_FORMAT => Ok(archive),
+            format => {
+                Err(invalid(path, &format!("its format is {format}, and this version reads up to {PORTABLE_FORMAT}")))
+            }
+        }
+    }
+
+    pub(super) fn invalid(&self, reason: &dyn Display) -> Failure {
+        invalid(&self.path, reason)
+    }
+
+    pub(super) fn is_portable(&self) -> bool {
+        self.manifest["format"] == PORTABLE_FORMAT
+    }
+
+    /// The names of the files that the manifest lists.
+    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+        self.manifest["files"].as_object().into_iter().flat_map(|files| files.keys().cloned())
+    }
+
+    /// The strings of a list in the manifest.
+    pub(super) fn list(&self, key: &str) -> impl Iterator<Item = String> {
+        self.manifest[key].as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned))
+    }
+
+    pub(super) fn is_executable(&self, name: &str) -> bool {
+        self.manifest["files"][name]["executable"] == true
+    }
+
+    /// The contents of a file of at most `limit` bytes.
+    pub(super) fn read(&mut self, name: &str, limit: u64) -> Result<Vec<u8>, Failure> {
+        let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
+        let mut bytes = Vec::new();
+        let file = self.zip.by_name(name).map_err(|e| failed(&e))?;
+        file.take(limit + 1).read_to_end(&mut bytes).map_err(|e| failed(&e))?;
+        if bytes.len() as u64 > limit { Err(failed(&format!("longer than {limit} bytes"))) } else { Ok(bytes) }
+    }
+}
+
 /// Reads what a bundle is about, and which version wrote it.
 pub(crate) fn open(path: &Path) -> Result<(Bundled, String), Failure> {
-    let wrong = |what: &dyn std::fmt::Display| Failure::Usage(format!("{} is no bundle: {what}", path.display()));
-    let file = File::open(path).map_err(|e| wrong(&e))?;
-    let mut zip = ZipArchive::new(BufReader::new(file)).map_err(|e| wrong(&e))?;
-    if zip.len() > FILES {
-        return Err(wrong(&format!("it has {} files", zip.len())));
+    let mut archive = Archive::open(path)?;
+    let version =
+        archive.manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
+    let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FOLDER));
+    if let Some(name) = repro {
+        return Ok((Bundled::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
     }
-    let mut read = |name: &str| -> Result<Vec<u8>, String> {
-        let file = zip.by_name(name).map_err(|e| format!("{name}: {e}"))?;
-        let mut bytes = Vec::new();
-        file.take(LONGEST + 1).read_to_end(&mut bytes).map_err(|e| format!("{name}: {e}"))?;
-        if bytes.len() as u64 > LONGEST { Err(format!("{name} is too long")) } else { Ok(bytes) }
-    };
-    let manifest: Value = serde_json::from_slice(&read(MANIFEST).map_err(|e| wrong(&e))?).map_err(|e| wrong(&e))?;
-    if manifest["format"].as_u64() != Some(FORMAT) {
-        return Err(wrong(&format!("its format is {}, and this version reads {FORMAT}", manifest["format"])));
-    }
-    let simulated = manifest["simulated"].as_bool().unwrap_or_default();
-    let version = manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
-    let names: Vec<String> =
-        manifest["files"].as_object().into_iter().flat_map(|files| files.keys().cloned()).collect();
-    if let Some(name) = names.iter().find(|name| name.ends_with(".repro.yaml")) {
-        return Ok((Bundled::Finding(read(name).map_err(|e| wrong(&e))?, name.clone()), version));
-    }
-    if simulated {
+    if archive.manifest["simulated"] == true {
         let words = "in this simulated run nothing was found wrong; its scenario.yaml gives the same one with `run --world sim`";
         return Err(Failure::Usage(words.into()));
     }
-    let scenario = read("scenario.yaml").map_err(|e| wrong(&e))?;
-    let results = read("results.json").ok().and_then(|text| serde_json::from_slice::<Results>(&text).ok());
+    let scenario = archive.read("scenario.yaml", MAX_DOCUMENT_BYTES)?;
+    let results = archive.read("results.json", MAX_DOCUMENT_BYTES).ok();
+    let results = results.and_then(|text| serde_json::from_slice::<Results>(&text).ok());
     let reports = results.into_iter().flat_map(|results| results.reports);
     let broken = reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
     Ok((Bundled::Run(scenario, broken.collect()), version))

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use duress_hunt::{Hunted, Options};
 
+use crate::outputs;
+
 /// The folder; whoever wants seeds to be kept makes it.
 pub(super) const FOLDER: &str = "duress-seeds";
 
@@ -60,7 +62,7 @@ impl Store {
             return Ok(false);
         }
         let lines: String = self.known.iter().map(|(seed, rest)| format!("{seed} {rest}\n")).collect();
-        std::fs::write(&self.file, format!("{HEAD}{lines}")).map(|()| true)
+        outputs::replace(&self.file, format!("{HEAD}{lines}").as_bytes()).map(|()| true)
     }
 }
 

@@ -13,7 +13,7 @@ use axum::response::{Html, IntoResponse, Response};
 use duress_history::{EventKind, Outcome, Phase, Stage};
 use serde_json::{Value, json};
 
-use super::{Shared, pages};
+use super::{Shared, pages, store};
 
 /// How often is looked for more.
 const EVERY: Duration = Duration::from_millis(500);
@@ -74,7 +74,8 @@ impl Follower {
     }
 
     fn read_on(&mut self) -> std::io::Result<()> {
-        let mut file = std::fs::File::open(self.directory.join("history.jsonl"))?;
+        let history = store::regular(self.directory.join("history.jsonl")).ok_or(std::io::ErrorKind::NotFound)?;
+        let mut file = std::fs::File::open(history)?;
         file.seek(SeekFrom::Start(self.read))?;
         let mut lines = BufReader::new(file);
         let mut line = Vec::new();

@@ -2,16 +2,19 @@
 //!
 //! Whoever can reach it can start runs, so it listens on this machine only, or asks for a token. Pages of other
 //! sites can't use a browser that may: requests must name this host, and what changes something needs a secret
-//! that only our own pages have.
+//! that only our own pages have. Stored files may come from anyone, so they are served in a sandbox with an origin of its
+//! own, from which that secret cannot be read.
 
 mod live;
 mod pages;
 mod retention;
 mod store;
 
+use std::fs::DirBuilder;
 use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,8 +32,9 @@ use self::retention::Limits;
 use self::store::{Search, Store};
 use crate::check::input::size;
 use crate::exit::Failure;
+use crate::rundir::RunDir;
 use crate::signals::Signals;
-use crate::{options, out};
+use crate::{options, out, plugs, program};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -57,6 +61,9 @@ pub(crate) struct ServeArgs {
     /// Keep at most so much, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     keep_size: Option<u64>,
+    /// Let "run again" start the programs that a stored scenario names, and let bundles include its files
+    #[arg(long)]
+    allow_programs: bool,
     /// Say where it listens as JSON
     #[arg(long)]
     json: bool,
@@ -69,7 +76,16 @@ struct Served {
     secret: String,
     /// Whether whoever asks must know it, too.
     guarded: bool,
+    /// Whether the user trusts the stored scenarios with running programs and naming files.
+    allow_programs: bool,
 }
+
+/// The content security policy of stored files. `sandbox` without `allow-same-origin` gives a report an opaque origin, and
+/// the rest permits only what a self-contained report needs.
+const STORED_FILE_POLICY: &str = "sandbox allow-scripts; default-src 'none'; style-src 'unsafe-inline'; \
+    script-src 'unsafe-inline'; img-src data:; form-action 'none'; base-uri 'none'; frame-ancestors 'self'";
+/// The policy of the server's own pages: no other page may frame their buttons.
+const OWN_PAGE_POLICY: &str = "frame-ancestors 'none'";
 
 type Shared = State<Arc<Served>>;
 
@@ -83,7 +99,8 @@ pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
     };
     let guarded = !args.listen.ip().is_loopback();
     let secret = format!("{:016x}{:016x}", random()?, random()?);
-    let served = Arc::new(Served { store: store.clone(), secret: secret.clone(), guarded });
+    let served =
+        Arc::new(Served { store: store.clone(), secret: secret.clone(), guarded, allow_programs: args.allow_programs });
     let router = Router::new()
         .route("/", get(list))
         .route("/compare", get(compare))
@@ -152,14 +169,17 @@ async fn admit(State(served): Shared, request: Request, next: Next) -> Response 
             return (StatusCode::FORBIDDEN, "this needs the address with the token that it printed").into_response();
         }
         let mut answer = Redirect::to("/").into_response();
-        if let Ok(value) = HeaderValue::from_str(&format!("{cookie}; HttpOnly; SameSite=Strict; Path=/")) {
+        // Not `Strict`: a link from one sandboxed report to another counts as cross-site.
+        if let Ok(value) = HeaderValue::from_str(&format!("{cookie}; HttpOnly; SameSite=Lax; Path=/")) {
             answer.headers_mut().insert(header::SET_COOKIE, value);
         }
         return answer;
     }
+    let policy = if request.uri().path().starts_with("/runs/") { STORED_FILE_POLICY } else { OWN_PAGE_POLICY };
     let mut answer = next.run(request).await;
     answer.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     answer.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
     answer
 }
 
@@ -218,24 +238,25 @@ async fn file(State(served): Shared, Path((scenario, time, name)): Path<(String,
 /// The run as one file. It is made anew, by a process of this program.
 async fn bundle(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
     let Some(directory) = served.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
-    let file = std::env::temp_dir().join(format!("duress-{}-{scenario}-{time}.zip", std::process::id()));
+    let name = format!("duress-{scenario}-{time}.zip");
+    // A new private folder: in a shared one, another user could plant a link under the file's name.
+    let folder = random().ok().map(|random| std::env::temp_dir().join(format!("duress-bundle-{random:016x}")));
+    let Some(folder) = folder.filter(|folder| DirBuilder::new().mode(0o700).create(folder).is_ok()) else {
+        return (StatusCode::INTERNAL_SERVER_ERROR, "can't create a temporary folder").into_response();
+    };
     let made = async {
         let mut command = tokio::process::Command::new(std::env::current_exe().ok()?);
-        command
-            .arg("bundle")
-            .arg(directory)
-            .arg("-o")
-            .arg(&file)
-            .stdout(std::process::Stdio::null())
-            .stdin(std::process::Stdio::null());
-        let ended = command.status().await.ok()?;
-        let bytes = tokio::fs::read(&file).await.ok()?;
+        command.arg("bundle").arg(directory).arg("-o").arg(folder.join(&name));
+        // A received scenario can name any file of this machine.
+        command.args((!served.allow_programs).then_some("--no-files"));
+        let ended = command.stdout(Stdio::null()).stdin(Stdio::null()).status().await.ok()?;
+        let bytes = tokio::fs::read(folder.join(&name)).await.ok()?;
         ended.success().then_some(bytes)
     };
     let bytes = made.await;
-    let _ = tokio::fs::remove_file(&file).await;
+    let _ = tokio::fs::remove_dir_all(&folder).await;
     let Some(bytes) = bytes else { return (StatusCode::INTERNAL_SERVER_ERROR, "it can't be bundled").into_response() };
-    let name = format!("attachment; filename=\"duress-{scenario}-{time}.zip\"");
+    let name = format!("attachment; filename=\"{name}\"");
     ([(header::CONTENT_TYPE, "application/zip".to_owned()), (header::CONTENT_DISPOSITION, name)], Body::from(bytes))
         .into_response()
 }
@@ -255,17 +276,18 @@ async fn again(State(served): Shared, Form(asked): Form<Again>) -> Response {
     let Some(file) = served.store.file(&asked.scenario, &asked.time, "scenario.yaml") else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let simulated = crate::rundir::RunDir::open(file.parent().unwrap_or(&file)).is_ok_and(|run| run.is_simulated());
+    let Ok(run) = RunDir::open(file.parent().unwrap_or(&file)) else { return StatusCode::NOT_FOUND.into_response() };
+    if let Err((status, reason)) = may_run(&run, served.allow_programs) {
+        return (status, Html(pages::said("The run was not started", &reason))).into_response();
+    }
+    let simulated = run.is_simulated();
     let began = std::env::current_exe().and_then(|program| {
         let mut command = tokio::process::Command::new(program);
         command.arg("run").arg(&file).arg("--out").arg(served.store.path());
         if simulated {
             command.args(["--world", "sim"]);
         }
-        command
-            .stdin(std::process::Stdio::null())
-            .stdout(std::process::Stdio::null())
-            .stderr(std::process::Stdio::null());
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn()
     });
     match began {
@@ -275,6 +297,22 @@ async fn again(State(served): Shared, Form(asked): Form<Again>) -> Response {
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("it can't be started: {error}")).into_response(),
     }
+}
+
+/// Refuses a stored scenario that is unreadable, or that runs programs without the user's consent.
+fn may_run(run: &RunDir, allow_programs: bool) -> Result<(), (StatusCode, String)> {
+    let unreadable = |failure: Failure| (StatusCode::UNPROCESSABLE_ENTITY, failure.to_string());
+    let scenario = options::stored(run).map_err(unreadable)?;
+    if allow_programs || plugs::of(&scenario).map_err(unreadable)?.programs().is_none() {
+        return Ok(());
+    }
+    let reason = format!(
+        "This scenario runs programs with your permissions. Read it below. To allow that, restart `{} serve` with \
+         --allow-programs.\n\n{}",
+        program::name(),
+        scenario.to_yaml()
+    );
+    Err((StatusCode::FORBIDDEN, reason))
 }
 
 #[derive(Deserialize)]
@@ -298,7 +336,7 @@ async fn replay(State(served): Shared, Form(asked): Form<Replayed>) -> Response 
     };
     let said = async {
         let mut command = tokio::process::Command::new(std::env::current_exe()?);
-        command.arg("replay").arg(&file).stdin(std::process::Stdio::null()).kill_on_drop(true);
+        command.arg("replay").arg(&file).stdin(Stdio::null()).kill_on_drop(true);
         command.output().await
     };
     match tokio::time::timeout(REPLAY, said).await {

@@ -1,18 +1,21 @@
 //! Which runs of a store may go, when there are too many of them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use duress_checkers::Verdict;
 
 use super::store::{Search, Store, Stored};
+use crate::rundir::{self, RunDir};
 
 /// Runs in which something went wrong stay this many times longer.
 const LONGER: u32 = 10;
-/// What has no results is under way, and was ended if it is older than this.
+/// A run without results counts as running until its history has not been written to for this long.
 const UNDER_WAY: Duration = Duration::from_secs(24 * 3600);
 
-/// How much is kept. The newest run of each scenario always is.
+/// How much is kept. Each scenario always keeps its newest finished run and the target of `latest`. A directory that the
+/// user has renamed is neither counted nor removed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
     /// No run older than this; those that failed ten times as long.
@@ -30,7 +33,9 @@ struct Kept {
     time: String,
     /// Whether it was valid; the others are worth more.
     passed: bool,
-    under_way: bool,
+    finished: bool,
+    /// Whether it is still running or is the target of `latest`.
+    in_use: bool,
     age: Duration,
     bytes: u64,
 }
@@ -42,7 +47,8 @@ impl Limits {
             return (0, 0);
         }
         let now = SystemTime::now();
-        let runs: Vec<Kept> = store.runs(&Search::default()).iter().map(|run| self.known(store, run, now)).collect();
+        let runs: Vec<Kept> =
+            store.runs(&Search::default()).iter().filter_map(|run| self.known(store, run, now)).collect();
         let mut gone = (0, 0);
         for run in self.too_many(runs) {
             let Some(path) = store.run(&run.scenario, &run.time) else { continue };
@@ -54,25 +60,38 @@ impl Limits {
         gone
     }
 
-    fn known(self, store: &Store, run: &Stored, now: SystemTime) -> Kept {
-        let path = store.path().join(&run.scenario).join(&run.time);
-        let age = began(&run.time).and_then(|began| now.duration_since(began).ok()).unwrap_or_default();
-        Kept {
+    /// `None` for a run that was renamed.
+    fn known(self, store: &Store, run: &Stored, now: SystemTime) -> Option<Kept> {
+        let folder = store.path().join(&run.scenario);
+        let path = folder.join(&run.time);
+        let (started, _) = rundir::started(&run.time)?;
+        let since = |time| now.duration_since(time).unwrap_or_default();
+        let written = || RunDir::open(&path).and_then(|run| run.history().metadata()?.modified()).unwrap_or(started);
+        let is_running = run.verdict.is_none() && since(written().max(started)) < UNDER_WAY;
+        let is_latest = folder.join("latest").canonicalize().is_ok_and(|latest| latest == path);
+        Some(Kept {
             scenario: run.scenario.clone(),
             time: run.time.clone(),
             passed: run.verdict == Some(Verdict::Valid),
-            under_way: run.verdict.is_none() && age < UNDER_WAY,
-            age,
+            finished: run.verdict.is_some(),
+            in_use: is_running || is_latest,
+            age: since(started),
             bytes: if self.bytes.is_some() { size(&path) } else { 0 },
-        }
+        })
     }
 
     /// Those that go, of all runs from the newest to the oldest.
     fn too_many(self, runs: Vec<Kept>) -> Vec<Kept> {
         let (mut count, mut bytes) = (runs.len(), runs.iter().map(|run| run.bytes).sum::<u64>());
-        let mut seen = std::collections::BTreeSet::new();
-        let mut may_go: Vec<Kept> =
-            runs.into_iter().filter(|run| !seen.insert(run.scenario.clone()) && !run.under_way).collect();
+        let (mut seen, mut seen_finished) = (BTreeSet::new(), BTreeSet::new());
+        let mut stays = |run: &Kept| {
+            let is_newest = seen.insert(run.scenario.clone());
+            let is_newest_finished = run.finished && seen_finished.insert(run.scenario.clone());
+            is_newest || is_newest_finished || run.in_use
+        };
+        let mut may_go: Vec<Kept> = runs.into_iter().filter(|run| !stays(run)).collect();
+        // Runs of the same second have the same age, and the sort is stable.
+        may_go.reverse();
         // Those that passed first, and of these the oldest.
         may_go.sort_by(|a, b| b.passed.cmp(&a.passed).then(b.age.cmp(&a.age)));
         may_go.retain(|run| {
@@ -86,14 +105,6 @@ impl Limits {
         });
         may_go
     }
-}
-
-/// When a run began, by the name of its directory: `20270131T120000Z`, perhaps with a number.
-fn began(name: &str) -> Option<SystemTime> {
-    let digits = name.get(..15).filter(|digits| digits.is_ascii())?;
-    let [year, month, day] = [0..4, 4..6, 6..8].map(|range| &digits[range]);
-    let [hour, minute, second] = [9..11, 11..13, 13..15].map(|range| &digits[range]);
-    humantime::parse_rfc3339(&format!("{year}-{month}-{day}T{hour}:{minute}:{second}Z")).ok()
 }
 
 /// How much a folder holds, without what links lead to.
@@ -116,7 +127,7 @@ mod tests {
 
     fn run(scenario: &str, days: u32, passed: bool) -> Kept {
         let time = format!("{days}");
-        Kept { scenario: scenario.into(), time, passed, under_way: false, age: DAY * days, bytes: 10 }
+        Kept { scenario: scenario.into(), time, passed, finished: true, in_use: false, age: DAY * days, bytes: 10 }
     }
 
     fn gone(limits: Limits, runs: &[Kept]) -> Vec<String> {
@@ -141,10 +152,29 @@ mod tests {
         assert_eq!(gone(Limits { runs: Some(0), ..none }, &runs).len(), 4, "the newest of a and of b stay");
     }
 
+    /// The runs that `--keep-runs 1` leaves of `names`. A name that ends in `-99` has no results.
+    fn survivors(names: &[&str], latest: &str) -> Vec<String> {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().join("kv");
+        for name in names {
+            std::fs::create_dir_all(folder.join(name)).unwrap();
+            std::fs::write(folder.join(name).join("scenario.yaml"), "name: kv").unwrap();
+            if !name.ends_with("-99") {
+                std::fs::write(folder.join(name).join("results.json"), r#"{"verdict":"valid"}"#).unwrap();
+            }
+        }
+        std::os::unix::fs::symlink(latest, folder.join("latest")).unwrap();
+        Limits { runs: Some(1), ..Limits::default() }.apply(&Store::open(store.path()).unwrap());
+        names.iter().filter(|name| folder.join(name).exists()).map(ToString::to_string).collect()
+    }
+
     #[test]
-    fn names_tell_when_it_was() {
-        let year = began("20270131T120000Z-2").unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
-        assert_eq!(year, 1_801_396_800);
-        assert_eq!((began("latest"), began("20271331T120000Z"), began("äöüäöüäöüä")), (None, None, None));
+    fn the_newest_run_the_latest_link_and_renamed_runs_survive() {
+        let (old, ninth, tenth) = ("20200101T000000Z", "20200102T000000Z-9", "20200102T000000Z-10");
+        let (killed, future) = ("20200103T000000Z-99", "29990101T000000Z");
+        assert_eq!(survivors(&["baseline", "0-first", old, ninth], "gone"), ["baseline", "0-first", ninth]);
+        assert_eq!(survivors(&[ninth, tenth], "gone"), [tenth]);
+        assert_eq!(survivors(&[old, ninth, future], ninth), [ninth, future]);
+        assert_eq!(survivors(&[old, ninth, killed], killed), [ninth, killed]);
     }
 }

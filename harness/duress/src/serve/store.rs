@@ -1,5 +1,6 @@
 //! The runs of a folder, as far as a list of them needs it; and the files that may be read of them.
 
+use std::cmp::Reverse;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -7,6 +8,8 @@ use duress_checkers::{Class, Verdict};
 use duress_report::ci::word;
 use rayon::prelude::*;
 use serde::Deserialize;
+
+use crate::{options, rundir};
 
 /// No more runs are looked at.
 const MOST: usize = 100_000;
@@ -127,7 +130,8 @@ impl Store {
         // Two files of each are read: all cores make that quicker.
         let found = all.par_iter().filter_map(|(scenario, time)| stored(&self.0, scenario, time).filter(fits));
         let mut runs: Vec<Stored> = found.collect();
-        runs.sort_by(|a, b| b.time.cmp(&a.time).then(a.scenario.cmp(&b.scenario)));
+        // Renamed runs have no start time, and come last.
+        runs.sort_by_cached_key(|run| (Reverse((rundir::started(&run.time), run.time.clone())), run.scenario.clone()));
         runs
     }
 
@@ -155,9 +159,13 @@ impl Store {
         if !FILES.contains(&name) && !part(name)?.ends_with(".repro.yaml") {
             return None;
         }
-        let path = self.run(scenario, time)?.join(name);
-        path.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(path)
+        regular(self.run(scenario, time)?.join(name))
     }
+}
+
+/// `path`, if it is a regular file. A received run may hold links to this machine's files, or pipes that never end.
+pub(super) fn regular(path: PathBuf) -> Option<PathBuf> {
+    path.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(path)
 }
 
 /// A name that is one step of a path, and leads nowhere else.
@@ -174,8 +182,10 @@ fn folders(path: &Path) -> Vec<String> {
 
 fn stored(store: &Path, scenario: &str, time: &str) -> Option<Stored> {
     let path = store.join(scenario).join(time);
-    let asked = std::fs::read_to_string(path.join("scenario.yaml")).ok();
-    let brief = ["results.json", "hunt.json", "suite.json"].iter().find_map(|name| Brief::of(&path.join(name)));
+    let asked = regular(path.join("scenario.yaml")).and_then(|file| options::read(&file).ok());
+    let asked = asked.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let brief =
+        ["results.json", "hunt.json", "suite.json"].iter().find_map(|name| Brief::of(&regular(path.join(name))?));
     if asked.is_none() && !path.join("suite.jsonl").is_file() {
         return None;
     }

@@ -18,8 +18,8 @@ use super::entry::{Running, output};
 use super::file::Suite;
 use super::{SuiteArgs, stop_on_signal};
 use crate::exit::Failure;
-use crate::out;
 use crate::rundir::RunDir;
+use crate::{out, outputs};
 
 /// What came of the suite in a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -153,7 +153,8 @@ impl<'a> Bench<'a> {
         let failed = |e| Failure::infrastructure("can't prepare the work tree", e);
         for (from, to) in &self.kept {
             to.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(failed)?;
-            std::fs::copy(from, to).map_err(failed)?;
+            // The commit may have a symbolic link here.
+            std::fs::read(from).and_then(|bytes| outputs::replace(to, &bytes)).map_err(failed)?;
         }
         let (came, words) = match self.is_built().map_err(failed)? {
             true => self.judge().map_err(failed)?,

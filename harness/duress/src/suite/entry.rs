@@ -1,5 +1,6 @@
 //! One entry of a suite: a process of this program, and what it says.
 
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
@@ -7,10 +8,15 @@ use std::time::Instant;
 
 use duress_checkers::{Class, Results, Verdict};
 use duress_report::ci::{Promise, Told, word};
+use nix::errno::Errno;
+use nix::sys::prctl;
+use nix::sys::signal::Signal;
+use nix::unistd::{getpid, getppid};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::{Entry, Expect};
+use crate::bundle::text::shell_word;
 use crate::reports::{from_here, line_of};
 use crate::{exit, program};
 
@@ -107,6 +113,7 @@ fn run(entry: &Entry, out: &Path, running: &Running) -> Said {
 
 /// Carries a command out, as one of those that can be asked to end.
 pub(super) fn output(command: &mut Command, running: &Running) -> std::io::Result<Output> {
+    die_with_this_thread(command);
     let child = command.spawn()?;
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
     let lock = || running.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -114,6 +121,22 @@ pub(super) fn output(command: &mut Command, running: &Running) -> std::io::Resul
     let output = child.wait_with_output();
     lock().retain(|other| *other != pid);
     output
+}
+
+/// Has the kernel kill the child when the thread that spawns it ends, as it does when the suite gets SIGKILL. A killed run
+/// takes its cluster with it.
+fn die_with_this_thread(command: &mut Command) {
+    let parent = getpid();
+    let arm = move || {
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
+        // The suite may have died before the signal was armed.
+        if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
+    };
+    #[expect(unsafe_code, reason = "only the child itself can set its parent-death signal")]
+    // SAFETY: the closure makes two async-signal-safe system calls and does not allocate.
+    unsafe {
+        command.pre_exec(arm);
+    }
 }
 
 /// Whether it is what was expected.
@@ -149,7 +172,7 @@ fn judge(entry: &Entry, said: &Said) -> Done {
             let (words, story) = first.unwrap_or_else(|| (text(&whole["statistics"]).unwrap_or_default(), Vec::new()));
             done.story = story;
             if let Some(file) = findings.first().and_then(|found| text(&found["repro"])) {
-                done.again = format!("{} replay {file}", program::name());
+                done.again = format!("{} replay {}", program::name(), shell_word(&file));
             }
             let class = serde_json::from_value(whole["class"].clone()).ok();
             (serde_json::from_value(whole["verdict"].clone()).ok(), class, words)

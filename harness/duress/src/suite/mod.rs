@@ -110,11 +110,16 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
     suite.entries.retain(is_selected);
     let folder = format!("{}-suite", suite.name);
     let failed = |e| Failure::infrastructure(&format!("can't make a directory in {}", args.out.display()), e);
-    let previous =
-        if args.resume { Previous::read(&args.out.join(&folder).join("latest")) } else { Previous::default() };
+    let previous = RunDir::latest(&args.out.join(&folder)).filter(|_| args.resume);
+    let previous = previous.map(|previous| Previous::read(previous.path())).unwrap_or_default();
     let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
-    let directory = RunDir::create(&args.out, &folder)?;
+    let directory = RunDir::create_unlinked(&args.out, &folder)?;
     let journal = Journal::create(directory.path()).map_err(failed)?;
+    // Reused results are recorded before `latest` moves, so that no kill can lose them.
+    for (done, fingerprint) in reused.iter().zip(&fingerprints) {
+        done.iter().try_for_each(|done| journal.append(done, fingerprint.as_deref())).map_err(failed)?;
+    }
+    directory.make_latest();
     let stop = Arc::new(AtomicBool::new(false));
     let running: Arc<Running> = Arc::default();
     stop_on_signal(&stop, &running)?;
@@ -148,7 +153,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         out::json(
             "suite",
             None,
-            json!({ "suite": suite.name, "run": directory.path(), "verdict": verdict, "outcome": word(class), "entries": done }),
+            json!({ "suite": suite.name, "run": directory.path().to_string_lossy(), "verdict": verdict, "outcome": word(class), "entries": done }),
         );
     } else {
         println!("\n{}", words(&done));
@@ -194,15 +199,15 @@ struct Work<'a> {
 impl Work<'_> {
     /// Runs, in the suite's order, every entry that has no result in `reused`.
     fn all(&self, reused: Vec<Option<Done>>) -> Vec<Done> {
-        // Reused results are recorded first, so that they survive if this suite is killed as well.
-        for (at, done) in reused.iter().enumerate() {
-            done.iter().for_each(|done| self.note(at, done));
+        if !self.args.json {
+            reused.iter().flatten().for_each(|done| println!("{}", line_of(done)));
         }
         let entries = &self.suite.entries;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let jobs = self.args.jobs.map_or(cores.div_ceil(2), usize::from).min(entries.len().max(1));
         let next = AtomicUsize::new(0);
-        let done: Vec<Mutex<Option<Done>>> = reused.iter().cloned().map(Mutex::new).collect();
+        self.report_progress(&reused);
+        let done = Mutex::new(reused.clone());
         let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..jobs)
@@ -216,7 +221,9 @@ impl Work<'_> {
                             }
                             let result = self.one(entry);
                             self.note(at, &result);
-                            *done[at].lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
+                            let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
+                            done[at] = Some(result);
+                            self.report_progress(&done);
                         }
                     })
                 })
@@ -225,12 +232,22 @@ impl Work<'_> {
             workers.into_iter().for_each(|worker| drop(worker.join()));
             over.store(true, Ordering::SeqCst);
         });
-        let result = |(entry, done): (&Entry, Mutex<Option<Done>>)| {
-            done.into_inner()
-                .unwrap_or_else(PoisonError::into_inner)
-                .unwrap_or_else(|| not_done(entry, "It was not begun."))
-        };
-        entries.iter().zip(done).map(result).collect()
+        let done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        entries
+            .iter()
+            .zip(done)
+            .map(|(entry, done)| done.unwrap_or_else(|| not_done(entry, "It was not begun.")))
+            .collect()
+    }
+
+    /// Writes the finished entries to the CI reports.
+    fn report_progress(&self, done: &[Option<Done>]) {
+        let ReportArgs { junit, sarif, markdown, .. } = &self.args.reports;
+        if junit.is_some() || sarif.is_some() || markdown.is_some() {
+            let finished =
+                self.suite.entries.iter().zip(done).filter_map(|(entry, done)| Some(done.as_ref()?.told(entry)));
+            outputs::progress(&self.args.reports, finished.collect());
+        }
     }
 
     /// Ends what is under way when time is over.
