@@ -111,6 +111,7 @@ impl Judge for Stats {
             report.figure(format_smolstr!("availability_{node}"), *share);
         }
         report.tables.push(operations_table(&kinds, &mut report.figures));
+        alias_set_reads(run, &mut report.figures);
         report.tables.extend(errors_table(run));
         report.tables.extend(availability_table(run, &availability));
         report.tables.extend(recovery_table(&recoveries, &mut report.figures));
@@ -238,6 +239,18 @@ fn operations_table(kinds: &BTreeMap<&str, Kind>, figures: &mut BTreeMap<SmolStr
         rows.push(row);
     }
     Table { title: "Operations".into(), columns, rows }
+}
+
+/// Repeats the `read_*` figures of a set as `elements_*`, the names under which they were first released.
+fn alias_set_reads(run: &Run<'_>, figures: &mut BTreeMap<SmolStr, f64>) {
+    let is_set = |name: &str| run.operations.iter().any(|one| one.op.name() == name && one.op.key.is_none());
+    if is_set("add") && is_set("read") {
+        let alias = |(name, value): (&SmolStr, &f64)| {
+            Some((format_smolstr!("elements_{}", name.strip_prefix("read_")?), *value))
+        };
+        let aliases: Vec<_> = figures.iter().filter_map(alias).collect();
+        figures.extend(aliases);
+    }
 }
 
 fn errors_table(run: &Run<'_>) -> Option<Table> {

@@ -1,6 +1,8 @@
 //! What the binary says, and to whom: closed pipes, full disks, JSON, errors, the version.
 
+use std::ffi::OsStr;
 use std::fs::File;
+use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
@@ -134,4 +136,61 @@ fn edited_findings_are_known(repro: &str) {
     let (code, said) = replay(&other);
     assert!(code == Some(2) && said.contains("THE RUN DIFFERS") && said.contains("was edited"), "{said}");
     assert!(said.contains("The violation no longer occurs"), "{said}");
+}
+
+#[test]
+fn a_history_cannot_control_the_terminal_or_the_ci_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("h\x1b[2J.edn");
+    let value = r#""\u001b]0;title\u0007\n::error::forged""#;
+    let history = format!(
+        "{{:type :invoke, :process 0, :f :read, :value nil}}\n{{:type :ok, :process 0, :f :read, :value {value}}}\n"
+    );
+    std::fs::write(&file, history).unwrap();
+    for (flags, code) in [(&["--explain"][..], 1), (&["--json"], 1), (&["--format", "csv"], 255)] {
+        let output = duress(&["check", "--model", "register"]).arg(&file).args(flags).output().unwrap();
+        let text = words(&output.stdout) + &words(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(!text.contains(['\x1b', '\x07']), "{text:?}");
+        assert!(!text.lines().any(|line| line.trim_start().starts_with("::")), "{text}");
+    }
+}
+
+#[test]
+fn commands_work_in_a_directory_whose_name_is_not_utf8() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path().join(OsStr::from_bytes(b"it's \xff"));
+    std::fs::create_dir(&directory).unwrap();
+    let scenario = "{name: s, seed: 1, target: {kind: quorum, read_quorum: 1, write_quorum: 1}, time: 5s}";
+    std::fs::write(directory.join("s.yaml"), scenario).unwrap();
+    std::fs::write(directory.join("suite.yaml"), "runs: [{scenario: s.yaml, world: sim}]").unwrap();
+    // `@` stands for the directory.
+    let run = |line: &str| {
+        let argument = |word: &str| word.strip_prefix("@/").map_or(word.into(), |name| directory.join(name));
+        duress(&[]).args(line.split(' ').map(argument)).current_dir(&directory).output().unwrap()
+    };
+    for (line, code) in [
+        ("generate --ops 30 --anomaly stale-read --seed 1 -o @/h.edn", 0),
+        ("check @/h.edn --html @/h.html --junit @/h.xml --sarif @/h.sarif --markdown @/h.md", 1),
+        ("convert @/h.edn --to json -o @/h.json", 0),
+        ("reduce @/h.edn -o @/small.edn", 1),
+        ("run @/s.yaml --world sim --out @/runs", 1),
+        ("check @/runs/s/latest", 1),
+        ("diagram @/runs/s/latest -o @/s.svg", 0),
+        ("bundle @/runs/s/latest -o @/s.zip", 0),
+        ("replay @/s.zip", 1),
+        ("hunt @/s.yaml --shrink 0s --out @/runs", 1),
+        ("suite @/suite.yaml --out @/runs", 1),
+        ("init exec --force --dir @/new", 0),
+    ] {
+        let output = run(&format!("{line} --json"));
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", words(&output.stderr));
+        assert!(serde_json::from_slice::<Value>(&output.stdout).is_ok(), "{line}");
+    }
+
+    let printed = words(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
+    let arguments = printed.lines().find_map(|line| line.strip_prefix("replay: duress ")).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("\"$0\" {arguments}"), env!("CARGO_BIN_EXE_duress")]).current_dir(folder.path());
+    assert_eq!(shell.output().unwrap().status.code(), Some(1), "{arguments}");
 }

@@ -72,8 +72,7 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     file.flush().map_err(failed)?;
     if args.json {
         let operations = read.history.operations.len();
-        let written =
-            json!({ "file": args.out, "format": to.name(), "operations": operations, "lost": out::lost(&lost) });
+        let written = json!({ "file": args.out.to_string_lossy(), "format": to.name(), "operations": operations, "lost": out::lost(&lost) });
         out::json("convert", None, written);
     }
     Ok(ExitCode::SUCCESS)

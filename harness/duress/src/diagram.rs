@@ -62,7 +62,8 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     }
     if args.json {
         let millis = |time: Time| time.0 as f64 / 1e6;
-        let drawn = json!({ "file": args.output, "from_ms": millis(from), "to_ms": millis(to), "same_run": same_run });
+        let file = args.output.as_deref().map(Path::to_string_lossy);
+        let drawn = json!({ "file": file, "from_ms": millis(from), "to_ms": millis(to), "same_run": same_run });
         out::json("diagram", None, drawn);
     }
     Ok(ExitCode::SUCCESS)

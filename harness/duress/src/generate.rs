@@ -153,7 +153,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     file.flush().map_err(failed)?;
     if args.json {
         let written = json!({
-            "file": path, "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
+            "file": path.to_string_lossy(), "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
             "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made, to),
             "lost": out::lost(&lost),
         });

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_kit::Start;
 
-use crate::bundle::text::shell_path;
 use crate::exit::Failure;
 use crate::{out, outputs, plugs, program};
+use duress_report::text::shell_path;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

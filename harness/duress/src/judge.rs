@@ -70,6 +70,12 @@ fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
     Failure::Infrastructure(format!("{}: {error}", directory.history().display()))
 }
 
+/// A run with the results that it stored, without checking it again. `None` if it has no readable results.
+pub(crate) fn recorded(directory: &RunDir) -> Result<Option<Judged>, Failure> {
+    let Some(results) = stored(directory) else { return Ok(None) };
+    Ok(Some(Judged { results, facts: facts(directory), stored: history(directory)?, interrupted: false }))
+}
+
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
 pub(crate) fn store(directory: &RunDir, results: &Results) {
     let text = serde_json::to_string_pretty(results).map_err(std::io::Error::from);

@@ -13,10 +13,12 @@ use duress_backend::Backend;
 use duress_checkers::{Class, Results, Verdict};
 use duress_fault::{Fault, Selector, Timed, Trigger};
 use duress_history::{Event, EventKind};
-use duress_hunt::{Property, Repro};
+use duress_hunt::{Case, Property, Repro, target_checkers};
+use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
 use serde_json::json;
 
+use self::simulation::Source;
 use crate::bundle::{self, Bundled};
 use crate::exit::{self, Failure};
 use crate::rundir::RunDir;
@@ -94,25 +96,51 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
         true => match bundle::open(&path)? {
             (Bundled::Finding(bytes, name), _) => (bytes, name),
             (Bundled::Run(scenario, broken), version) => return bundled(&scenario, &broken, &version, args),
+            (Bundled::Simulation(scenario, broken), _) => {
+                return play_finding(&stored_simulation(&scenario, &broken)?, Source::StoredRun, args);
+            }
         },
     };
     let repro = Repro::parse(&bytes, &file, &plugs::all()).map_err(|e| {
         Failure::Usage(match Scenario::parse_bytes(&bytes, &file, &[], &plugs::all()) {
             Ok(_) => {
                 format!(
-                    "{file} is a scenario, not a finding: run it with `{0} run {file}` or `{0} hunt {file}`",
-                    program::name()
+                    "{file} is a scenario, not a finding: run it with `{0} run {1}` or `{0} hunt {1}`",
+                    program::name(),
+                    shell_path(&path)
                 )
             }
             Err(_) => e.to_string(),
         })
     })?;
+    play_finding(&repro, Source::File { edited: Repro::is_edited(&String::from_utf8_lossy(&bytes)) }, args)
+}
+
+fn play_finding(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     // A file from somebody else must not run programs, nor be played by a simulator that can't.
     assemble::can_be_simulated(&repro.case.scenario)?;
     match args.world.as_deref().unwrap_or(backends::SIM) {
-        backends::SIM => simulation::replay(&repro, Repro::is_edited(&String::from_utf8_lossy(&bytes)), args),
-        world => real(run::backend(world)?, &repro, args),
+        backends::SIM => simulation::replay(repro, source, args),
+        world => real(run::backend(world)?, repro, source, args),
     }
+}
+
+/// The finding of a simulated run that was bundled without a repro, because it could not be repeated. It has no trace hash.
+fn stored_simulation(scenario: &[u8], broken: &[String]) -> Result<Repro, Failure> {
+    let name = "the bundle's scenario";
+    let scenario = Scenario::parse_stored(&String::from_utf8_lossy(scenario), name, &plugs::all());
+    let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
+    let case = trace::case(&scenario).ok_or_else(|| Failure::Usage(format!("this version can't simulate {name}")))?;
+    let checkers = target_checkers(simulator().as_ref(), &scenario);
+    let is_checked = |property: &Property| checkers.iter().any(|checker| checker.name() == property.name());
+    let Some(property) = broken.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
+        return Err(Failure::Usage(format!(
+            "this simulated run has no violation to replay; run its scenario.yaml with `{} run --world sim`",
+            program::name()
+        )));
+    };
+    let case = Case { weighs: false, ..case };
+    Ok(Repro { version: "unknown".into(), property, summary: String::new(), trace_hash: 0, case })
 }
 
 /// Plays the scenario of somebody's run of real processes again.
@@ -154,9 +182,9 @@ struct Tally {
 
 /// Plays the schedule on a real cluster, again and again. There the file fixes what is asked for;
 /// what happens is up to the machine.
-fn real(backend: &dyn Backend, repro: &Repro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+fn real(backend: &dyn Backend, repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let stretch = args.stretch.unwrap_or(DEFAULT_STRETCH);
-    let scenario = stretched(repro, stretch);
+    let scenario = stretched(repro, source, stretch);
     if !args.json {
         println!("{}", options::describe(&scenario));
         let times = match stretch {
@@ -297,9 +325,9 @@ impl Tally {
 /// The scenario that asks a real cluster for the same faults, under as much load as goes: the few
 /// operations that are left in the simulator would seldom hit the moment in reality. All times
 /// are stretched, and who led or held a lock in the simulator is named by that part.
-fn stretched(repro: &Repro, stretch: u32) -> Scenario {
+fn stretched(repro: &Repro, source: Source, stretch: u32) -> Scenario {
     let run = simulator().simulate(&repro.case);
-    if let Some(mismatch) = trace::repro_mismatch(repro, &run) {
+    if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != Source::StoredRun) {
         eprintln!("warning: {mismatch}. Leaders and lock holders are taken from the new run.");
     }
     let mut scenario = repro.case.scenario.clone();

@@ -97,7 +97,7 @@ pub fn markdown(text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '&' => escaped.push_str("&amp;"),
-            '|' | '*' | '_' | '`' | '[' | ']' | '#' | '\\' | '~' => escaped.extend(['\\', c]),
+            '|' | '*' | '_' | '`' | '[' | ']' | '#' | '\\' | '~' | '$' | '@' => escaped.extend(['\\', c]),
             c if is_unsafe(c) => escaped.push(' '),
             c => escaped.push(c),
         }

@@ -1,6 +1,7 @@
 //! The compatibility promise of `docs/compatibility.md`, tested against files and names from released versions.
 
 mod interface;
+mod served;
 mod stored;
 
 use std::path::{Path, PathBuf};

@@ -7,6 +7,10 @@ use super::{RELEASES, Sample, missing_fields, report};
 const SIMULATED: &str = "runs/two-nodes-planned-sim";
 const STALE_REPRO: &str = "repros/stale-holder-no-longer-shows.repro.yaml";
 
+fn file_names(bundle: &Value) -> Vec<&str> {
+    bundle["files"].as_array().unwrap().iter().map(|file| file["name"].as_str().unwrap()).collect()
+}
+
 /// The value of a top-level key of a repro file.
 fn field(repro: &str, key: &str) -> String {
     let file: serde_yaml::Value = serde_yaml::from_str(repro).unwrap();
@@ -174,6 +178,38 @@ fn messages_are_drawn_only_for_a_run_that_repeats() {
     assert!(!repeats(fresh));
     std::fs::remove_file(trace).unwrap();
     assert!(repeats(fresh), "without a stored hash, the history decides");
+}
+
+#[test]
+fn a_bundle_holds_the_stored_run_and_no_other() {
+    let sample = Sample::of("4c1c63d");
+    let old = sample.expect(0, &format!("bundle {SIMULATED} -o old.zip --json"));
+    assert_eq!(file_names(&old.json()), ["scenario.yaml", "results.json", "history.jsonl", "ISSUE.md"]);
+    assert!(old.stderr.contains("different trace"), "{old:?}");
+    let replayed = sample.expect(1, "replay old.zip --json").json();
+    assert_eq!((&replayed["property"], &replayed["same_run"]), (&"linearizable".into(), &false.into()));
+
+    sample.expect(1, &format!("run {SIMULATED}/scenario.yaml --world sim --out new"));
+    let new = sample.expect(0, "bundle new/primary-backup-register/latest -o new.zip --json");
+    assert!(file_names(&new.json()).contains(&"run.repro.yaml") && new.stderr.is_empty(), "{new:?}");
+    assert_eq!(sample.expect(1, "replay new.zip --json").json()["same_run"], true);
+}
+
+#[test]
+fn real_runs_and_hunts_are_bundled_whole() {
+    for release in RELEASES {
+        let sample = Sample::of(release);
+        let run = sample.expect(0, "bundle runs/quorum-r1w1-real -o run.zip --json").json();
+        for name in ["scenario.yaml", "results.json", "run.json", "history.jsonl", "duress.log", "nodes/n3/log"] {
+            assert!(file_names(&run).contains(&name), "{release}: {name}");
+        }
+        let hunt = sample.expect(0, "bundle hunt-quorum-r1w1 -o hunt.zip --json");
+        let replayed = sample.expect(1, "replay hunt.zip --json").json();
+        assert_eq!(replayed["property"], "linearizable");
+        assert_eq!(hunt.stderr.contains("differs"), replayed["same_run"] == false, "{release}: {hunt:?}");
+        assert!(sample.expect(0, "diagram hunt-quorum-r1w1").stdout.starts_with("<svg"));
+    }
+    assert_eq!(Sample::of("bdcf270").expect(1, "replay finding.zip --json").json()["property"], "linearizable");
 }
 
 #[test]

@@ -10,9 +10,9 @@ use serde_yaml::Value;
 
 use super::mask::Mask;
 use super::portable::Portable;
-use super::text::{markdown, shell_path, shell_word};
-use crate::simulated::simulator;
+use crate::simulated::{simulator, trace};
 use crate::{options, program};
+use duress_report::text::{markdown, shell_path, shell_word};
 
 /// The most lines of a checker's explanation that are shown.
 const MAX_LINES: usize = 30;
@@ -80,10 +80,12 @@ impl Issue<'_> {
 
     /// The command that repeats the run from the bundle at `file`.
     pub(super) fn command(&self, file: &Path) -> String {
-        let is_like_option = file.as_os_str().as_encoded_bytes().starts_with(b"-");
-        let file = shell_path(&Path::new(if is_like_option { "." } else { "" }).join(file));
+        let file = shell_path(file);
         let name = shell_word(program::name());
         if self.repro.is_some() {
+            return format!("{name} replay {file}");
+        }
+        if self.simulated && self.results.is_some_and(|results| results.verdict == Verdict::Invalid) {
             return format!("{name} replay {file}");
         }
         if self.simulated {
@@ -109,7 +111,9 @@ impl Issue<'_> {
         let fence = "`".repeat(command.matches('`').count().max(2) + 1);
         let remark = match (self.repro, self.simulated) {
             (Some(_), _) => "This is a simulation: it gives the same run every time, and `--trace` shows each message.",
-            (None, true) => "This is a simulation: it gives the same run every time.",
+            (None, true) => {
+                "This is a simulation: the version that stored it gives the same run every time. Others may not."
+            }
             (None, false) => "These are real processes: the faults come at the same times, but not every run may fail.",
         };
         let _ = writeln!(text, "{fence}sh\n{command}\n{fence}\n\n{remark}");
@@ -140,9 +144,9 @@ impl Issue<'_> {
         let Some(portable) = self.portable else {
             return (target.kind().into(), vec![format!("{}: {}", target.kind(), target.plug.about())]);
         };
-        let masked: Value = serde_yaml::from_str(&portable.scenario).unwrap_or_default();
+        let masked: Value = duress_yaml::from_str(&portable.scenario).unwrap_or_default();
         let project: Value =
-            masked["target"]["file"].as_str().and_then(|file| serde_yaml::from_str(file).ok()).unwrap_or_default();
+            masked["target"]["file"].as_str().and_then(|file| duress_yaml::from_str(file).ok()).unwrap_or_default();
         let (mut names, mut lines) = (Vec::new(), Vec::new());
         for (service, definition) in project["services"].as_mapping().into_iter().flatten() {
             let service = service.as_str().unwrap_or_default();
@@ -164,6 +168,11 @@ impl Issue<'_> {
     fn counterexample(&self, text: &mut String, repro: &Repro) {
         let mut simulator = simulator();
         let run = simulator.simulate(&repro.case);
+        if let Some(mismatch) = trace::repro_mismatch(repro, &run) {
+            let note = format!("The finding's steps are left out, because {mismatch}.");
+            let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
+            return;
+        }
         let judgement = judge(&run, &target_checkers(simulator.as_ref(), &repro.case.scenario), &BUDGET);
         let violation = judgement.of(&repro.property);
         for point in story::story(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {

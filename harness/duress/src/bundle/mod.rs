@@ -15,7 +15,6 @@ mod open;
 mod portable;
 mod restore;
 mod secrets;
-pub(crate) mod text;
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -37,7 +36,7 @@ use self::secrets::Secrets;
 use crate::check::input::Input;
 use crate::exit::Failure;
 use crate::rundir::RunDir;
-use crate::simulated::simulator;
+use crate::simulated::{simulator, trace};
 use crate::{options, out, plugs};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -214,6 +213,7 @@ fn gather(from: &Path) -> Result<Gathered, Failure> {
         "hunt.json",
         "coverage.json",
         "history.jsonl",
+        trace::FILE,
         "run.script",
         "report.html",
         "duress.log",
@@ -248,12 +248,23 @@ fn gather(from: &Path) -> Result<Gathered, Failure> {
 
 fn read_repro(path: &Path) -> Result<Repro, Failure> {
     let repro = Repro::parse(&options::read(path)?, &path.display().to_string(), &plugs::all());
-    repro.map_err(|error| Failure::Usage(error.to_string()))
+    let repro = repro.map_err(|error| Failure::Usage(error.to_string()))?;
+    crate::assemble::can_be_simulated(&repro.case.scenario)?;
+    if let Some(mismatch) = trace::repro_mismatch(&repro, &simulator().simulate(&repro.case)) {
+        eprintln!("warning: {}: {mismatch}. The file is packed as it is.", path.display());
+    }
+    Ok(repro)
 }
 
-/// The finding that a simulated run is; nothing if nothing was wrong with it.
+/// A repro of a simulated run. `None` if the run has no violation, or if this version simulates a different run.
 fn simulated(directory: &RunDir) -> Result<Option<Repro>, Failure> {
-    let case = Case::of(&options::stored(directory)?);
+    let history = crate::judge::history(directory).map(|stored| stored.events).unwrap_or_default();
+    let Some((case, _)) = trace::repeat(directory, &options::stored(directory)?, &history) else {
+        eprintln!("warning: {}. The stored files are packed without a repro.", trace::mismatch(directory));
+        return Ok(None);
+    };
+    // A repro file does not count bytes, which is part of the trace.
+    let case = Case { weighs: false, ..case };
     let mut simulator = simulator();
     let run = simulator.simulate(&case);
     let checkers = target_checkers(simulator.as_ref(), &case.scenario);

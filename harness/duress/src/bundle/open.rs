@@ -30,6 +30,8 @@ pub(crate) enum Bundled {
     Finding(Vec<u8>, String),
     /// A run of real processes: its scenario, and the judges that found something.
     Run(Vec<u8>, Vec<String>),
+    /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
+    Simulation(Vec<u8>, Vec<String>),
 }
 
 /// Whether a file is an archive.
@@ -108,14 +110,11 @@ pub(crate) fn open(path: &Path) -> Result<(Bundled, String), Failure> {
     if let Some(name) = repro {
         return Ok((Bundled::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
     }
-    if archive.manifest["simulated"] == true {
-        let words = "in this simulated run nothing was found wrong; its scenario.yaml gives the same one with `run --world sim`";
-        return Err(Failure::Usage(words.into()));
-    }
     let scenario = archive.read("scenario.yaml", MAX_DOCUMENT_BYTES)?;
     let results = archive.read("results.json", MAX_DOCUMENT_BYTES).ok();
     let results = results.and_then(|text| serde_json::from_slice::<Results>(&text).ok());
     let reports = results.into_iter().flat_map(|results| results.reports);
     let broken = reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
-    Ok((Bundled::Run(scenario, broken.collect()), version))
+    let bundled = if archive.manifest["simulated"] == true { Bundled::Simulation } else { Bundled::Run };
+    Ok((bundled(scenario, broken.collect()), version))
 }

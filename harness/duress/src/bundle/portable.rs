@@ -37,7 +37,7 @@ pub(super) struct Portable {
 impl Portable {
     /// Converts the resolved YAML of a scenario whose target consists of programs.
     pub(super) fn new(yaml: &str, pack_files: bool) -> Result<Portable, serde_yaml::Error> {
-        let mut scenario: Value = serde_yaml::from_str(yaml)?;
+        let mut scenario: Value = duress_yaml::from_str(yaml)?;
         let here = scenario.get_mut("target").and_then(|target| target.get_mut("here")).map(std::mem::take);
         let here = here.as_ref().and_then(Value::as_str);
         let (mut texts, mut credentials) = (Vec::new(), Vec::new());
@@ -120,8 +120,8 @@ fn in_file(path: &Path, text: &str, is_secret: bool) -> Vec<Found> {
 
 /// The files behind the `secrets` of a Compose project.
 fn compose_secret_files(scenario: &Value) -> BTreeSet<PathBuf> {
-    let text = scenario["target"]["file"].as_str().filter(|text| duress_scenario::nested_too_deep(text).is_none());
-    let project: Value = text.and_then(|text| serde_yaml::from_str(text).ok()).unwrap_or_default();
+    let text = scenario["target"]["file"].as_str();
+    let project: Value = text.and_then(|text| duress_yaml::from_str(text).ok()).unwrap_or_default();
     let secrets = project["secrets"].as_mapping().into_iter().flat_map(|secrets| secrets.values());
     secrets.filter_map(|secret| Some(secret["file"].as_str()?.replace("$$", "$").into())).collect()
 }

@@ -25,7 +25,8 @@ pub(crate) fn restore(path: &Path, yaml: &[u8], allow_programs: bool, out: &Path
         scenario.map_err(|error| Failure::Usage(error.to_string()))
     };
     if !archive.is_portable() {
-        let scenario = parse(yaml)?;
+        let upgraded = |error| options::upgraded(yaml).ok_or(error).and_then(|text| parse(text.as_bytes()));
+        let scenario = parse(yaml).or_else(upgraded)?;
         return match allow_programs || plugs::of(&scenario)?.programs().is_none() {
             true => Ok(scenario),
             false => Err(refusal(&archive, yaml)),
@@ -81,13 +82,8 @@ pub(super) fn unpack(
             "the bundle's credentials are masked; set these environment variables: {missing}. ISSUE.md says where each is used"
         )));
     }
-    let mut scenario: serde_yaml::Value = std::str::from_utf8(yaml)
-        .map_err(|error| error.to_string())
-        .and_then(|text| match duress_scenario::nested_too_deep(text) {
-            Some(_) => Err("it is nested too deeply".into()),
-            None => serde_yaml::from_str(text).map_err(|error| error.to_string()),
-        })
-        .map_err(|error| archive.invalid(&format!("scenario.yaml: {error}")))?;
+    let mut scenario: serde_yaml::Value =
+        duress_yaml::from_slice(yaml).map_err(|error| archive.invalid(&format!("scenario.yaml: {error}")))?;
     let files = read_files(archive)?;
 
     let failed = |error| Failure::infrastructure(&format!("can't unpack the bundle in {}", out.display()), error);

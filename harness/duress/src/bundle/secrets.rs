@@ -172,8 +172,8 @@ fn login(text: &str, is_positional: bool) -> Option<Found> {
     let auth = words.iter().position(|word| text[word.clone()].eq_ignore_ascii_case("auth"));
     let password = match auth {
         _ if is_positional => {
-            text.trim_end().rfind(char::is_whitespace).map_or(0, |space| text.ceil_char_boundary(space + 1))
-                ..text.trim_end().len()
+            let text = text.trim_end();
+            text.trim_end_matches(|c: char| !c.is_whitespace()).len()..text.len()
         }
         Some(auth) => words.get(auth + 2).or(words.get(auth + 1))?.clone(),
         None => connection_password(text)?,
@@ -191,8 +191,7 @@ fn connection_password(text: &str) -> Option<Range<usize>> {
 
 /// Visits a resolved Compose project, in which every `$` is doubled.
 fn visit_compose(text: &mut String, visitor: &mut Visitor<'_>) {
-    let parsed = duress_scenario::nested_too_deep(text).is_none().then(|| serde_yaml::from_str::<Value>(text).ok());
-    let Some(mut project) = parsed.flatten().filter(Value::is_mapping) else {
+    let Some(mut project) = duress_yaml::from_str::<Value>(text).ok().filter(Value::is_mapping) else {
         let found = detect::in_text(text, Syntax::Config);
         return visitor(text, found);
     };

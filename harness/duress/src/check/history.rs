@@ -80,11 +80,6 @@ impl CheckedHistory {
             results: &self.results,
         }
     }
-
-    /// Does nothing: the HTML report takes its operations from the compact history.
-    pub(super) fn load_all_operations(&mut self, _: &[Input], _: &Reading) -> Result<(), Failure> {
-        Ok(())
-    }
 }
 
 fn no_history() -> Imported {

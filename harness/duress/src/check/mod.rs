@@ -26,10 +26,10 @@ use crate::{outputs, plugs};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  duress check duress-runs/paxos-register/latest        judge a stored run again
+  duress check duress-runs/paxos-register/latest        check a stored run again
   duress check history.edn                              the model is guessed from the operations
   duress check store/etcd/latest --model cas-register   a Jepsen store: finds its history.edn
-  duress check kv.txt --model kv --explain              Porcupine's text, with the whole story
+  duress check kv.txt --model kv --explain              Porcupine's text, with the full counterexample
   duress check h.json.gz --model mutex --html page.html
   zcat h.edn.gz | duress check - --model register,counter --json
   duress check c1.json c2.json c3.json                  the logs of three clients, by their times
@@ -41,7 +41,7 @@ Examples:
 
 Formats are told by the text: Jepsen's and Maelstrom's EDN, history.txt and log, operation maps in
 JSON (elle-cli's), Porcupine's key-value text, transactions as Plume, PolySI, AWDIT, DBCop and Cobra
-keep them, Duress's own; plain, gzip or zstd. docs/checking.md says what each means.
+keep them, Duress's own; plain, gzip, zstd or xz. docs/checking.md says what each means.
 
 Exit codes: 0 valid, 1 invalid, 2 unknown, 254 the harness failed, 255 the history can't be read or
 the command line is wrong.";
@@ -73,14 +73,17 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
     }
     outputs::begin(&output.reports, output.html.as_deref());
     let inputs: Vec<Input> = paths.iter().map(|path| Input::find(path)).collect::<Result<_, _>>()?;
-    Ok(match verdict::check(&inputs, options)? {
+    let outcome = verdict::check(&inputs, options)?;
+    // Not an error, so that one command line can check histories of every kind.
+    if options.certify && !outcome.checkers().into_iter().any(duress_checkers::certifies) {
+        eprintln!(
+            "warning: --certify confirmed nothing: there is no independent verifier for {}",
+            outcome.checkers().join(", ")
+        );
+    }
+    Ok(match outcome {
         Outcome::Run(run) => output.run(&run, options.follow_scenario()),
-        Outcome::History(mut history) => {
-            if output.html.is_some() {
-                history.load_all_operations(&inputs, &options.reading)?;
-            }
-            output.history(&history)
-        }
+        Outcome::History(history) => output.history(&history),
     })
 }
 

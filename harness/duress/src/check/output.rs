@@ -9,6 +9,7 @@ use duress_checkers::Results;
 use duress_hunt::Case;
 use duress_report::ci::{Promise, Told};
 use duress_report::html;
+use duress_report::text::shell_path;
 
 use super::history::CheckedHistory;
 use super::verdict::CheckedRun;
@@ -67,7 +68,7 @@ impl Output {
     pub(super) fn run(&self, run: &CheckedRun, as_recorded: bool) -> ExitCode {
         let CheckedRun { directory, scenario, judged } = run;
         let world = if directory.is_simulated() { " --world sim" } else { "" };
-        let again = format!("{} run {}{world}", program::name(), directory.scenario().display());
+        let again = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
         let page = || {
             let diagram = directory.is_simulated().then(|| simulation::messages(judged, &Case::of(scenario)));
             reports::render_page(judged, directory, scenario, again.clone(), diagram.unwrap_or_default())

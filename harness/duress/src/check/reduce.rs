@@ -119,8 +119,8 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     }
     if args.json {
         told(json!({
-            "file": args.output, "format": format.name(), "kept": small.operations.len(), "complete": complete,
-            "tries": work.tries, "lost": out::lost(&lost),
+            "file": args.output.to_string_lossy(), "format": format.name(), "kept": small.operations.len(),
+            "complete": complete, "tries": work.tries, "lost": out::lost(&lost),
         }));
         return Ok(exit::of(Verdict::Invalid));
     }

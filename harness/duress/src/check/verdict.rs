@@ -37,7 +37,7 @@ pub(super) struct Options {
     budget_memory: Option<u64>,
     /// Confirm the results of linearizability and isolation checks with an independent verifier
     #[arg(long)]
-    certify: bool,
+    pub(super) certify: bool,
     /// How many permits the semaphore has, for --model semaphore
     #[arg(long, value_name = "N")]
     permits: Option<u64>,
@@ -121,6 +121,17 @@ pub(super) enum Outcome {
     Run(Box<CheckedRun>),
     /// A history, checked against models.
     History(Box<CheckedHistory>),
+}
+
+impl Outcome {
+    /// The names of the checkers or models that ran.
+    pub(super) fn checkers(&self) -> Vec<&str> {
+        let results = match self {
+            Outcome::Run(run) => &run.judged.results,
+            Outcome::History(history) => &history.results,
+        };
+        results.reports.iter().map(|report| report.checker.as_ref()).collect()
+    }
 }
 
 /// A stored run and the results of checking it.

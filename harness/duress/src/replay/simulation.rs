@@ -23,8 +23,16 @@ const DEFAULT_SEARCH: Duration = Duration::from_secs(5);
 /// The most steps that the sequence chart of `--trace` shows.
 const MAX_CHARTED: usize = 2_000;
 
-/// `edited` is whether the file was changed after it was written, if that is known.
-pub(super) fn replay(repro: &Repro, edited: Option<bool>, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+/// Where a finding comes from.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Source {
+    /// A repro file. `edited` is whether it was changed after it was written, if that is known.
+    File { edited: Option<bool> },
+    /// The scenario and results of a simulated run that is known not to repeat.
+    StoredRun,
+}
+
+pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     args.require_stored_times()?;
     let search_time = args.search.as_ref().map_or(Ok(DEFAULT_SEARCH), |text| options::duration("--search", text))?;
     let mut simulator = simulator();
@@ -45,7 +53,7 @@ pub(super) fn replay(repro: &Repro, edited: Option<bool>, args: &ReplayArgs) -> 
     };
     let story = story::story(&shown.events, violation.map_or(&[], |violation| &violation.core));
     let explanation = violation.map_or(&[][..], |violation| &violation.explanation);
-    let why = (!same).then(|| why_it_differs(repro, edited));
+    let why = (!same).then(|| why_it_differs(repro, source));
     if args.json {
         let result = json!({
             "verdict": verdict,
@@ -73,13 +81,17 @@ pub(super) fn replay(repro: &Repro, edited: Option<bool>, args: &ReplayArgs) -> 
         println!("repeated exactly{times}: trace hash {:016x}", run.trace_hash);
         return Ok(exit::of(verdict));
     };
+    let stored = match source {
+        Source::File { .. } => format!(", and the file's is {:016x}", repro.trace_hash),
+        Source::StoredRun => String::new(),
+    };
     println!(
-        "\nTHE RUN DIFFERS from the one that was found: its trace hash is {:016x}, and the file's is {:016x}.\n{why}",
-        run.trace_hash, repro.trace_hash
+        "\nTHE RUN DIFFERS from the one that was found: its trace hash is {:016x}{stored}.\n{why}",
+        run.trace_hash
     );
     match &search {
         Some(search) => println!("{}", search.text()),
-        None if violation.is_some() => println!("The violation still occurs, with the file's own seed."),
+        None if violation.is_some() => println!("The violation still occurs, with the stored seed."),
         None => {}
     }
     Ok(exit::of(verdict))
@@ -120,10 +132,11 @@ fn without_the_violation(repro: &Repro, judgement: &Judgement, same: bool) -> (V
     }
 }
 
-fn why_it_differs(repro: &Repro, edited: Option<bool>) -> String {
+fn why_it_differs(repro: &Repro, source: Source) -> String {
     let (then, now) = (&repro.version, crate::version());
-    match edited {
-        Some(true) => "The file was edited after it was written.".into(),
+    match source {
+        Source::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
+        Source::File { edited: Some(true) } => "The file was edited after it was written.".into(),
         _ if *then == now => format!(
             "The file is as it was written, by this version of Duress, {now}: its code was changed without a commit."
         ),

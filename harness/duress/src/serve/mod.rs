@@ -7,6 +7,7 @@
 
 mod live;
 mod pages;
+mod report;
 mod retention;
 mod store;
 
@@ -213,7 +214,7 @@ struct Two {
 async fn compare(State(served): Shared, Query(two): Query<Two>) -> Response {
     let found = |run: &String| {
         let (scenario, time) = run.split_once('/')?;
-        served.store.file(scenario, time, "report.html").map(|_| run.clone())
+        report::is_available(&served.store, scenario, time).then(|| run.clone())
     };
     match (found(&two.run), found(&two.with)) {
         (Some(one), Some(other)) => Html(pages::compare(&one, &other)).into_response(),
@@ -222,7 +223,18 @@ async fn compare(State(served): Shared, Query(two): Query<Two>) -> Response {
 }
 
 async fn file(State(served): Shared, Path((scenario, time, name)): Path<(String, String, String)>) -> Response {
-    let Some(path) = served.store.file(&scenario, &time, &name) else { return StatusCode::NOT_FOUND.into_response() };
+    let Some(path) = served.store.file(&scenario, &time, &name) else {
+        if name != report::FILE || !report::is_available(&served.store, &scenario, &time) {
+            return StatusCode::NOT_FOUND.into_response();
+        }
+        let rendered = tokio::task::spawn_blocking(move || report::render(&served.store, &scenario, &time)).await;
+        return match rendered.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok(page) => Html(page).into_response(),
+            Err(why) => {
+                (StatusCode::UNPROCESSABLE_ENTITY, format!("the report can't be rendered: {why}")).into_response()
+            }
+        };
+    };
     let kind = match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("json") => "application/json",

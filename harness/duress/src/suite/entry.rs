@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::{Entry, Expect};
-use crate::bundle::text::shell_word;
 use crate::reports::{from_here, line_of};
 use crate::{exit, program};
+use duress_report::text::shell_word;
 
 /// What came of an entry. This is what a suite that is resumed knows of it.
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -86,6 +86,11 @@ impl Target for Compose {
         let layout = Layout::of(options)?;
         facts(&layout.options, layout.groups, options.duration("within"))
     }
+
+    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
+        let layout = Layout::of(options).ok()?;
+        Some(crate::kit::declared_facts(&layout.options, layout.groups))
+    }
 }
 
 impl Kit for Compose {

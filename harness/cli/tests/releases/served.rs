@@ -1,0 +1,85 @@
+//! `duress serve` keeps its routes, and shows the reports of runs that were stored without one.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::{Child, Stdio};
+
+use serde_json::Value;
+
+use super::{RELEASES, Sample, copy};
+
+const TIME: &str = "20261227T093028Z";
+
+struct Server {
+    process: Child,
+    address: String,
+}
+
+impl Server {
+    fn start(sample: &Sample, store: &str) -> Server {
+        let mut command = sample.command(&format!("serve {store} --listen 127.0.0.1:0 --json"));
+        let mut server = Server { process: command.stdout(Stdio::piped()).spawn().unwrap(), address: String::new() };
+        let mut objects =
+            serde_json::Deserializer::from_reader(server.process.stdout.take().unwrap()).into_iter::<Value>();
+        let started = objects.next().unwrap().unwrap();
+        server.address = started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/').into();
+        server
+    }
+
+    /// The status and the whole response. `request` is a method and a path.
+    fn send(&self, request: &str) -> (u16, String) {
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n").unwrap();
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).unwrap();
+        let response = String::from_utf8_lossy(&response).into_owned();
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
+    }
+
+    #[track_caller]
+    fn shows(&self, path: &str, text: &str) {
+        let (status, response) = self.send(&format!("GET {path}"));
+        assert!(status == 200 && response.contains(text), "{path}: {response:.2000}");
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn released_routes_serve_released_runs() {
+    for release in RELEASES {
+        let sample = Sample::of(release);
+        let stored =
+            [("real", "runs/quorum-r1w1-real"), ("sim", "runs/two-nodes-planned-sim"), ("a-hunt", "hunt-quorum-r1w1")];
+        for (name, from) in stored {
+            copy(&sample.path(from), &sample.path(&format!("store/{name}/{TIME}")));
+        }
+        let server = Server::start(&sample, "store");
+        for (name, _) in stored {
+            let report = format!("/runs/{name}/{TIME}/report.html");
+            server.shows("/", &report);
+            server.shows(&report, "registers not linearizable");
+            server.shows(&format!("/runs/{name}/{TIME}/scenario.yaml"), "target:");
+            server.shows(&format!("/bundle/{name}/{TIME}"), "ISSUE.md");
+            assert!(!sample.path(&format!("store/{name}/{TIME}/report.html")).exists(), "serving writes nothing");
+        }
+        server.shows(&format!("/compare?run=real/{TIME}&with=sim/{TIME}"), "<iframe");
+        server.shows(&format!("/live/real/{TIME}"), "EventSource");
+        // A route that exists refuses the wrong method with 405, not 404.
+        for request in ["GET /again", "GET /replay", &format!("POST /events/real/{TIME}")] {
+            assert_eq!(server.send(request).0, 405, "{request}");
+        }
+        assert_eq!(server.send("GET /runs/real/none/report.html").0, 404);
+    }
+}
+
+#[test]
+fn a_stored_suite_has_a_report() {
+    let sample = Sample::of("bdcf270");
+    Server::start(&sample, "suite-state").shows("/runs/suite-suite/20261227T093043Z/report.html", "287 runs clean");
+}
