@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use duress_checkers::models::transactions;
 use duress_checkers::{FaultSpan, Report, Run, Verdict, stats};
 use duress_fault::Kind;
 use duress_history::{Event, EventKind, Host, Phase, Stage, Time};
@@ -137,6 +138,7 @@ pub(crate) fn show_with(
             "story": story(judged),
             "again": again,
             "report": page.map(Path::to_string_lossy),
+            "anomalies": judged.results.reports.iter().flat_map(transactions::anomalies).collect::<Vec<_>>(),
         });
         return out::json("run", Some(scenario), shown);
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
+use duress_checkers::models::transactions;
 use duress_checkers::{Budget, Results, Verdict};
 use duress_history::formats::compact::Compact;
 use duress_history::formats::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
@@ -317,6 +318,7 @@ impl Checked<'_> {
             },
             "results": self.results,
             "cores": cores,
+            "anomalies": self.results.reports.iter().flat_map(transactions::anomalies).collect::<Vec<_>>(),
         })
     }
 }
