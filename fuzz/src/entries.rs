@@ -4,7 +4,7 @@
 use duress_checkers::models;
 use duress_checkers::{Budget, Run, Settings};
 use duress_history::formats::{Format, Imported, Keys, Options, read, write};
-use duress_history::operations;
+use duress_history::{Outcome, operations};
 
 /// The largest history that is judged: all models, by searches that may be exponential.
 const MAX_JUDGED: usize = 16;
@@ -99,7 +99,15 @@ fn holds_together(history: &Imported) {
         let mut text = Vec::new();
         let lost = write(history, format, &mut text).expect("memory can be written to");
         // These leave out on purpose what tells nothing.
-        let whole = !matches!(format, Format::JsonLines | Format::Porcupine);
+        let whole = match format {
+            Format::JsonLines | Format::Porcupine => false,
+            // These drop transactions without effect, and Plume has one line for each aborted write.
+            Format::Plume | Format::Sessions | Format::DbCop => history.operations.iter().all(|operation| {
+                let steps = operation.result.as_ref().unwrap_or(&operation.op.value).as_sequence();
+                operation.outcome == Outcome::Ok && steps.is_some_and(|steps| !steps.is_empty())
+            }),
+            _ => true,
+        };
         if whole && lost.iter().all(|loss| !loss.grave) {
             let keys = if history.independent { Keys::Independent } else { Keys::Single };
             let keyed_columns = matches!(format, Format::JepsenLog | Format::HistoryText)

@@ -65,7 +65,7 @@ fn histories_are_judged_and_refused_in_words() {
         (&["check", "-"], json, 1, &["mutex", "json"]),
         (
             &["check", "-"],
-            "{:process 0, :type :invoke, :f :read}\n{:process 0}",
+            "{:process 0, :type :invoke, :f :read}\n{:process 0}\n",
             255,
             &["standard input:2:1: the operation has no :type"],
         ),

@@ -172,7 +172,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
     for (line, code) in [
         ("generate --ops 30 --anomaly stale-read --seed 1 -o @/h.edn", 0),
         ("check @/h.edn --html @/h.html --junit @/h.xml --sarif @/h.sarif --markdown @/h.md", 1),
-        ("convert @/h.edn --to json -o @/h.json", 0),
+        ("convert @/h.edn @/h.json --to json", 0),
         ("reduce @/h.edn -o @/small.edn", 1),
         ("run @/s.yaml --world sim --out @/runs", 1),
         ("check @/runs/s/latest", 1),

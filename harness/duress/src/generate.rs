@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::check::input::{Named, format};
 use crate::check::level;
+use crate::check::stated::MODEL_ENTRY;
 use crate::exit::Failure;
 use crate::{convert, out};
 
@@ -167,9 +168,6 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The function of the entry that names a generated history's model.
-const MODEL_ENTRY: &str = "duress-model";
-
 /// Records the model in formats that have room for it. Jepsen's formats get a last entry by the nemesis, which their
 /// checkers skip like any other. The remaining formats hold one model only, or have a header.
 fn state_model(history: &mut Imported, model: &str, format: Format) {
@@ -193,17 +191,6 @@ fn state_model(history: &mut Imported, model: &str, format: Format) {
             history.format = format;
         }
         _ => {}
-    }
-}
-
-/// The model that [`state_model`] recorded.
-pub(crate) fn stated_model(history: &Imported) -> Option<&str> {
-    if let Some(Event { kind: EventKind::Header(header), .. }) = history.events.first() {
-        return header.scenario.strip_prefix(MODEL_ENTRY)?.strip_prefix(':');
-    }
-    match &history.nemesis.iter().find(|entry| entry.function == MODEL_ENTRY)?.value {
-        Value::Keyword(model) | Value::Text(model) => Some(model),
-        _ => None,
     }
 }
 

@@ -52,6 +52,8 @@ const GOES_THROUGH: &[&str] = &[
 /// What is allowed after all: file, word, reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("checkers/src/budget.rs", "Instant", "the budget's deadline; running out of it is never a finding"),
+    ("harness/history/src/formats/directory.rs", "std::fs", "reads imported histories, never simulated ones"),
+    ("harness/history/src/formats/plain/feed.rs", "std::thread", "scans blocks in parallel and joins them in order"),
     ("harness/seed/src/lib.rs", "rand::", "what is drawn is a pure function of a decision and its key"),
     ("harness/seed/src/stream.rs", "rand::", "the stream of one decision, whose key is its seed"),
 ];

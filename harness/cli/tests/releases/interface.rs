@@ -72,7 +72,7 @@ fn workloads_keep_their_metrics() {
     for (subject, names) in entries(include_str!("interface/figures.txt"), ":") {
         let (workload, checker) = subject.split_once(' ').unwrap();
         let line = format!(
-            "run --world sim --workload {workload} --nodes 3 --time 2s --faults none --seed 1 --no-report --json"
+            "run --world sim --workload {workload} --nodes 3 --time 6s --faults none --seed 1 --no-report --json"
         );
         let output = sample.run(&line).json();
         let figures = &report(&output["results"], checker)["figures"];

@@ -66,7 +66,8 @@ pub(super) fn hint(name: &str) -> Option<Hint> {
         return None;
     };
     let last = words().next_back()?;
-    let is_switch = words().next().is_some_and(|first| matches!(first, "no" | "skip" | "allow" | "enable"));
+    let is_switch = words().next().is_some_and(|first| matches!(first, "no" | "skip" | "allow" | "enable"))
+        || lower.contains("allow_empty");
     (!is_switch && !SETTINGS.split_whitespace().any(|setting| setting == last)).then_some(hint)
 }
 
@@ -245,6 +246,8 @@ fn command(line: &str, syntax: Syntax) -> Vec<Found> {
         let previous = index.checked_sub(1).map_or("", |previous| words[previous]);
         let is_directive = syntax == Syntax::Config && index == 1 && words.len() == 2 && !word.starts_with(['=', ':']);
         let is_sql = is_quoted(index) && syntax != Syntax::Code && !word.contains(' ');
+        // In `"password": "x"`, the colon is no value.
+        let is_sql = is_sql && index > 0 && ranges[index].start > ranges[index - 1].end + 1;
         let is_plain_name = previous.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
         let is_password = (is_directive || is_sql) && is_plain_name && hint(previous) == Some(Hint::Password);
         let is_identified_by = is_sql && previous.eq_ignore_ascii_case("by");

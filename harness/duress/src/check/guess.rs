@@ -10,7 +10,7 @@ use duress_history::{Outcome, Process};
 use duress_report::checked::Judgement;
 
 use super::applicable;
-use crate::generate;
+use super::stated;
 
 /// Models of which the first that there is stands for all.
 type Kind = &'static [&'static str];
@@ -276,7 +276,7 @@ impl Guess {
         if history.operations.is_empty() {
             return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });
         }
-        if let Some(model) = generate::stated_model(history).and_then(models::named) {
+        if let Some(model) = stated::model(history).and_then(models::named) {
             return Ok(Guess { models: vec![model], why: "the file names its model".into(), silent: false });
         }
         let look = Look::at(history);

@@ -9,6 +9,7 @@ pub(crate) mod input;
 mod output;
 mod reading;
 pub(crate) mod reduce;
+pub(crate) mod stated;
 mod verdict;
 
 use std::path::PathBuf;
