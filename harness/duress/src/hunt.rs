@@ -139,7 +139,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut results = results(&hunted, verdict, &findings, &situations);
     results["assumption"] = respected.clone().into();
     let undecided = hunted.first_unknown.map(|seed| keep_undecided(&scenario, &how, seed, &directory)).transpose()?;
-    results["first_unknown_repro"] = json!(undecided);
+    results["first_unknown_repro"] = json!(undecided.as_ref().map(|file| file.to_string_lossy()));
     write(&directory.path().join("hunt.json"), format!("{results:#}\n").as_bytes())?;
     let stored = coverage::stored(&situations);
     write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
@@ -148,8 +148,12 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
         outcome.page(&directory);
     }
     if asked.json {
-        results["report"] =
-            directory.report().is_file().then(|| directory.report()).map(|file| json!(file)).unwrap_or_default();
+        results["report"] = directory
+            .report()
+            .is_file()
+            .then(|| directory.report())
+            .map(|file| json!(file.to_string_lossy()))
+            .unwrap_or_default();
         out::json("hunt", Some(&scenario), results);
     } else {
         say(coverage::table(&situations));
