@@ -63,6 +63,7 @@ fn histories_are_judged_and_refused_in_words() {
         (&["check", "-", "--model", "queue"], STALE, 2, &["UNKNOWN", "ine 1"]),
         (&["check", "-"], dance, 255, &["dance", "--model"]),
         (&["check", "-"], json, 1, &["mutex", "json"]),
+        (&["check", "-", "--level", "none"], STALE, 255, &["--level none checks nothing"]),
         (
             &["check", "-"],
             "{:process 0, :type :invoke, :f :read}\n{:process 0}\n",

@@ -52,7 +52,7 @@ impl Findings {
         self.wrong.push(Wrong { sentence: sentence.into(), lines, core });
     }
 
-    /// Whether the report would show another violation, so that its story is worth building.
+    /// Whether the report would show another violation, so that its explanation is worth building.
     pub(super) fn shows_more(&self) -> bool {
         self.wrong.len() < SHOWN
     }

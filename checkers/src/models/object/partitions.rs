@@ -108,8 +108,8 @@ impl<O: Object> Linearizable<O> {
         report
     }
 
-    /// Judges calls of an object of which nobody may know how it was: there is an order then if there is one
-    /// after any of its pasts.
+    /// Checks the calls of an object whose initial state may be unknown. They are then linearizable if they are
+    /// after any candidate prefix.
     pub(in crate::models) fn answer_any(&self, entries: &Entries<O::Spec>, how: &How) -> (Answer, bool) {
         let How { unknown, deadline, memory, certify } = *how;
         if !unknown {
@@ -167,7 +167,7 @@ impl<O: Object> Linearizable<O> {
         found.into_iter().filter_map(|one| one.renamed(source)).collect()
     }
 
-    /// What could have been seen where every order fails, in a sentence.
+    /// A sentence that lists the results that were possible at the point where every order fails.
     fn possible(
         &self,
         history: &Run<'_>,
@@ -182,7 +182,7 @@ impl<O: Object> Linearizable<O> {
         }
         let (end, _) = part.entries[stuck].returned.as_ref()?;
         let before = part.entries.iter().enumerate().filter(|(_, entry)| entry.invoked <= *end);
-        // What was still in progress need not have ended as it did.
+        // Operations that were still in progress could have had other results.
         let mut entries: Vec<_> = Vec::new();
         let mut place = 0;
         for (at, entry) in before {

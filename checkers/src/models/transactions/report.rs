@@ -168,7 +168,7 @@ fn explain(operation: &Told<'_>, read: &Read<'_>, decision: &Decision, report: &
     report.tables.extend(anomalies::table(rows));
 }
 
-/// What a transaction did: its result, or what was asked of it.
+/// A transaction's process and micro-operations, from its completion if it has a result.
 fn written(operation: &Operation) -> String {
     const LONGEST: usize = 100;
     let text = operation.result.as_ref().unwrap_or(&operation.op.value).to_string();

@@ -145,7 +145,7 @@ fn tail(from: &From) -> io::Result<Box<dyn BufRead + '_>> {
     }
 }
 
-/// What may matter of the machine, and tells nothing of whose it is.
+/// Facts about the machine that may affect a run and do not identify its owner.
 fn machine() -> serde_json::Value {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let memory =

@@ -50,7 +50,7 @@ impl Issue<'_> {
         let (system, details) = self.system();
         let headline = format!("{system}: {}", summary.map_or("no violation was found", String::as_str));
         let mut text = format!("# {}\n\n## What was tested\n\n", self.inline(&headline));
-        // What is left of a finding's faults is in its schedule.
+        // A minimized repro has only the faults in its schedule.
         let run = match repro.map(|repro| repro.case.schedule.len()) {
             None => options::describe(scenario),
             Some(0) => options::describe_with(scenario, "no faults"),
@@ -164,7 +164,7 @@ impl Issue<'_> {
         (if names.is_empty() { target.kind().into() } else { names.join(", ") }, lines)
     }
 
-    /// The story of a finding, and the checker's explanation.
+    /// Appends the steps of a finding and the checker's explanation.
     fn counterexample(&self, text: &mut String, repro: &Repro) {
         let mut simulator = simulator();
         let run = simulator.simulate(&repro.case);

@@ -43,7 +43,7 @@ pub(super) struct Mask {
     searcher: AhoCorasick,
     /// The replacement of each pattern of `searcher`.
     replacements: Vec<String>,
-    /// What is masked, for the user.
+    /// Descriptions of the masked values, shown to the user.
     pub(super) descriptions: Vec<String>,
 }
 

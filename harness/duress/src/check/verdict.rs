@@ -143,6 +143,11 @@ pub(super) struct CheckedRun {
 
 /// Checks the inputs. Every option is either obeyed or refused with a usage error.
 pub(super) fn check(inputs: &[Input], options: &Options) -> Result<Outcome, Failure> {
+    let Isolation { level, anomalies, .. } = &options.isolation;
+    let is_none = |level: &Levels| Some(*level) == Levels::named("none");
+    if !level.is_empty() && level.iter().all(is_none) && anomalies.is_empty() {
+        return Err(Failure::Usage("--level none checks nothing by itself; add --anomalies or name a level".into()));
+    }
     let chosen: Vec<&dyn Judge> = options.model.iter().map(|name| model(name)).collect::<Result<_, _>>()?;
     Ok(match inputs {
         [Input::Run(directory)] if chosen.is_empty() => Outcome::Run(Box::new(check_run(directory, options)?)),
