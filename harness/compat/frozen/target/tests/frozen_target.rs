@@ -1,0 +1,20 @@
+//! The frozen-target target by itself: what is told to a node, and what it wants done.
+
+use std::time::Duration;
+
+use duress_history::{Function, Op};
+use duress_machine::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
+use duress_frozen_target::{Config, Node};
+
+#[test]
+fn a_write_is_answered_when_it_is_durable() {
+    let mut keeper = Node::new(&Config { nodes: 2 }, NodeId(0));
+    let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+    let mut effects = Effects::default();
+    let answers = |effects: &mut Effects<Node>| effects.drain().any(|one| matches!(one, Effect::Respond { .. }));
+    let request = Op::on(Function::Write, "x", 1);
+    keeper.step(Input::Request { id: RequestId(1), request }, now, &mut effects);
+    assert!(!answers(&mut effects));
+    keeper.step(Input::Durable { through: 1 }, now, &mut effects);
+    assert!(answers(&mut effects));
+}
