@@ -1,10 +1,10 @@
 //! The entries of the fuzzers: each takes any bytes, and panics only if something is wrong with us.
 //! A test of the checkers' crate (`checkers/tests/corpus.rs`) plays the stored corpus through them.
 
-use duress_checkers::models;
-use duress_checkers::{Budget, Run, Settings};
-use duress_history::formats::{Format, Imported, Keys, Options, read, write};
-use duress_history::{Outcome, operations};
+use duress_catalog::models;
+use duress_catalog::{Budget, Run, Settings};
+use duress_core::history::{Outcome, operations};
+use duress_formats::{Format, Imported, Keys, Options, read, write};
 
 /// The largest history that is judged: all models, by searches that may be exponential.
 const MAX_JUDGED: usize = 16;

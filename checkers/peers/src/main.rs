@@ -12,7 +12,7 @@ use duress_checkers::Budget;
 use duress_checkers::engine::{self, History, Operation};
 use duress_checkers::generate::registers;
 use duress_checkers::wgl::Outcome;
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 use nix::sys::resource::{Resource, setrlimit};
 
 /// What a checker may spend on one history.

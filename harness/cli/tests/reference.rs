@@ -5,22 +5,23 @@ mod releases;
 use std::path::Path;
 use std::process::Command;
 
-use duress_plug::{Plugs, docs};
+use duress_core::plugin::{Plugs, docs};
 
 /// Calls `then` with the plugins of the binary.
 fn with_plugs<T>(then: impl FnOnce(&Plugs<'_>) -> T) -> T {
-    let others = duress_locks::KITS
+    let others = duress_mutex::KITS
         .iter()
-        .chain(duress_elections::KITS)
-        .chain(duress_commitment::KITS)
-        .chain(duress_agreement::KITS)
+        .chain(duress_election::KITS)
+        .chain(duress_commit::KITS)
+        .chain(duress_consensus::KITS)
         .chain(duress_broadcast::KITS)
-        .chain(duress_calls::KITS)
-        .chain(duress_detector::KITS)
-        .chain(duress_exec::KITS)
+        .chain(duress_rpc::KITS)
+        .chain(duress_failure_detector::KITS)
+        .chain(duress_process::KITS)
         .map(|kit| kit.target());
     let targets: Vec<_> = duress_kv::kit::TARGETS.iter().copied().chain(others).collect();
-    let own = duress_suspicions::WORKLOADS.iter().map(|workload| *workload as &dyn duress_plug::Workload);
+    let own =
+        duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
     let workloads: Vec<_> = duress_workloads::plugs().iter().copied().chain(own).collect();
     then(&Plugs { targets: &targets, workloads: &workloads, judges: duress_checkers::plugs() })
 }

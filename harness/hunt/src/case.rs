@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_history::{Completion, Function, Op, Outcome, Value};
+use duress_core::history::{Completion, Function, Op, Outcome, Value};
+use duress_core::seed::Seed;
 use duress_scenario::{Faults, Scenario};
-use duress_seed::Seed;
 use duress_sim::{Chance, Clocks, Course, Disk, Latency, Network, Numbering, SimPlan, Timed};
 use duress_workloads::{FinalOp, Generator, Next, Slot};
 use smol_str::SmolStr;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use duress_core::plugin::Facts;
 use duress_fault::Kind;
-use duress_plug::Facts;
 use duress_scenario::{Faults, Scenario};
 use duress_sim::{Coverage, Situation};
 
@@ -76,7 +76,7 @@ fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
 
 #[cfg(test)]
 mod tests {
-    use duress_plug::Plugs;
+    use duress_core::plugin::Plugs;
 
     use super::*;
 

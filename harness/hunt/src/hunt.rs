@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_checkers::{Budget, Judge};
-use duress_history::{EventKind, Outcome};
+use duress_core::history::{EventKind, Outcome};
+use duress_core::seed::Seed;
 use duress_scenario::Scenario;
-use duress_seed::Seed;
 use duress_sim::{Coverage, SimRun};
 use smol_str::SmolStr;
 

@@ -8,8 +8,8 @@ use std::hash::Hasher;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use duress_core::plugin::{Plugs, duration};
 use duress_fault::{Host, Leeway, Part, Trigger, Turn};
-use duress_plug::{Plugs, duration};
 use duress_scenario::{Scenario, fault_to_yaml};
 use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed, Transport};
 use serde::{Deserialize, Serialize};

@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
-use duress_history::{EventKind, Phase};
+use duress_core::history::{EventKind, Phase};
 use duress_scenario::{Scenario, Target};
 use duress_sim::{Chance, Network, Numbered, SimRun};
 

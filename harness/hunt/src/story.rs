@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_history::{
+use duress_core::history::{
     Completion, Event, EventKind, Fact, FaultEvent, Host, Invocation, NodeReport, Op, Outcome, Phase, Process, Stage,
     Time, Value,
 };
@@ -301,7 +301,7 @@ impl Teller {
 
     fn fault(&mut self, at: Time, fault: &FaultEvent) {
         let mut text = deed(fault, true);
-        if duress_history::kills(&fault.kind) {
+        if duress_core::history::kills(&fault.kind) {
             for host in &fault.hosts {
                 if self.leading.remove(host).is_some() && fault.hosts.len() > 1 {
                     text.push_str(&format!(" {host} had led."));
@@ -463,7 +463,7 @@ pub fn noted(event: &Event) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use duress_history::{Function, Value};
+    use duress_core::history::{Function, Value};
 
     use super::*;
 

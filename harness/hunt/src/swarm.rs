@@ -5,7 +5,7 @@
 //! at once seldom gets into the corners. Runs are short: about 60 to 300 operations.
 //!
 //! The scenario bounds what is drawn. Options of its target that are what they usually are may be drawn
-//! from the bounds that the target declares ([`Opt::hunted`](duress_plug::Opt::hunted)), since what it
+//! from the bounds that the target declares ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), since what it
 //! promises holds for all of them; the others are taken as they are. There are at most as many
 //! clients, keys and client hosts; only its kinds of faults are used, plus, where it has crashes,
 //! what a real machine's crash brings with it (power loss, slow disks). Scripted faults are kept,
@@ -14,12 +14,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_core::seed::{Decision, Seed};
 use duress_fault::{
     ClockChange, Clocks, DiskHarm, Effect, Fault, HostHarm, Kind, Leeway, LinkHarm, Nanos, Plan, Selector, Share,
     Sides, Timed, Trigger,
 };
 use duress_scenario::{Faults, Heal, Scenario, Target};
-use duress_seed::{Decision, Seed};
 use duress_sim::{Crash, Latency, Transport};
 
 use crate::Case;

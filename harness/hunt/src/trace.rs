@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use duress_history::{Host, Time};
+use duress_core::history::{Host, Time};
 
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use duress_checkers::wgl::Limit;
 use duress_checkers::{Budget, Class, Judge, Report, Run, Settings};
-use duress_history::{Function, Op, Outcome, Process, Value};
+use duress_core::history::{Function, Op, Outcome, Process, Value};
+use duress_core::plugin::Plugs;
 use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
-use duress_machine::client::{self, Answer, Disposition, Policy};
-use duress_machine::{Effects, Input, Machine, NodeId, Observation, Reading, Role, Status};
-use duress_plug::Plugs;
 use duress_scenario::Scenario;
 use duress_sim::{Done, Service, SimRun, Typed, World};
+use duress_target_api::client::{self, Answer, Disposition, Policy};
+use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, Role, Status};
 use duress_workloads::{FinalOp, Generator, Next, Slot};
 
 /// What is wrong with it.
@@ -132,7 +132,7 @@ impl Generator for Writes {
         Next::Op(Op::on(Function::Write, "x", i64::from(left)))
     }
 
-    fn completed(&mut self, _: Slot, _: &duress_history::Completion, _: Duration) {}
+    fn completed(&mut self, _: Slot, _: &duress_core::history::Completion, _: Duration) {}
 
     fn finale(&self) -> Vec<FinalOp> {
         Vec::new()

@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use duress_core::plugin::Plugs;
+use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_hunt::{Case, Extras, Property, Repro, draw};
-use duress_plug::Plugs;
 use duress_scenario::Scenario;
-use duress_seed::Seed;
 use duress_sim::Chance;
 use proptest::prelude::*;
 

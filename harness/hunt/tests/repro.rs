@@ -1,10 +1,10 @@
 //! Drawn cases can be written down and read again, and rubbish is refused.
 
+use duress_core::plugin::Plugs;
+use duress_core::seed::Seed;
 use duress_fault::{Kind, Leeway};
 use duress_hunt::{Case, Extras, Property, Repro, draw};
-use duress_plug::Plugs;
 use duress_scenario::{Options, Scenario};
-use duress_seed::Seed;
 use duress_sim::{Chance, Numbering, Numbers};
 
 const SCENARIOS: &[(&str, &str)] = &[

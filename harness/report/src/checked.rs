@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use duress_checkers::models::transactions;
 use duress_checkers::{Budget, Results, Verdict};
-use duress_history::formats::compact::Compact;
-use duress_history::formats::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
+use duress_core::history::{Failed, NilRead, Operation};
+use duress_formats::compact::Compact;
+use duress_formats::{Format, Imported, Name, Remark};
 
 use crate::terminal::{self, Options};
 use crate::timeline::{self, Timeline};

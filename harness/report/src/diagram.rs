@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 
-use duress_history::{Host, Time};
+use duress_core::history::{Host, Time};
 
 use crate::html::Escaped;
 

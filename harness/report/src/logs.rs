@@ -1,6 +1,6 @@
 //! The logs of several nodes as one, by their times.
 
-use duress_history::Time;
+use duress_core::history::Time;
 
 /// So many lines are shown.
 const MOST: usize = 400;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use duress_checkers::Run;
-use duress_history::{Host, Time};
+use duress_core::history::{Host, Time};
 use serde_json::json;
 
 /// Tracks of processes, nodes and faults stand in groups of their own.

@@ -1,7 +1,7 @@
 //! The operations that show a violation, as intervals that overlap where they did.
 
 use duress_checkers::{DeadEnd, Report};
-use duress_history::{Conventions, Known, Operation, Outcome, Value};
+use duress_core::history::{Conventions, Known, Operation, Outcome, Value};
 
 /// No timeline has more operations: beyond that nobody sees anything.
 const MAX_ROWS: usize = 200;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_history::{Client, Completion, EventKind, Function, Host, Invocation, Op, Outcome, Process, Value};
+use duress_core::history::{Client, Completion, EventKind, Function, Host, Invocation, Op, Outcome, Process, Value};
 use duress_workloads::client::{Resource, Write, at_work};
 use duress_workloads::{Generator, Next, Slot};
 use smol_str::SmolStr;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use duress_conductor::{Conductor, Order, Wake};
-use duress_history::{EventKind, Evidence, NodeReport, Stage};
+use duress_core::history::{EventKind, Evidence, NodeReport, Stage};
+use duress_scheduler::{Conductor, Order, Wake};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

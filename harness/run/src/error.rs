@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_history::Host;
+use duress_core::history::Host;
 use smol_str::SmolStr;
 use thiserror::Error;
 
@@ -20,7 +20,7 @@ pub enum RunError {
     Refused(#[from] Refusal),
     /// Deployment, process control or harm failed at the back end.
     #[error(transparent)]
-    Backend(#[from] duress_backend::Error),
+    Backend(#[from] duress_deploy_api::Error),
     /// The target's own messages could not be made or read.
     #[error(transparent)]
     Target(#[from] TargetError),

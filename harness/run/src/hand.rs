@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_backend::clocks::Clock;
-use duress_backend::{Backend, ProcessSpec};
+use duress_core::history::{Completion, Evidence, Host, Op, Stage};
+use duress_core::seed::Seed;
+use duress_deploy_api::clocks::Clock;
+use duress_deploy_api::{Backend, ProcessSpec};
 use duress_fault::{Fault, Timed};
-use duress_history::{Completion, Evidence, Host, Op, Stage};
-use duress_seed::Seed;
 use duress_workloads::Generator;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -335,7 +335,7 @@ impl Hands {
         let conductor = self.cluster.conducting.lock();
         let standing: Vec<_> = conductor.in_force().iter().map(|one| (one.number, one.resolved.clone())).collect();
         drop(conductor);
-        let node = |(name, report): (&Host, &Option<duress_history::NodeReport>)| {
+        let node = |(name, report): (&Host, &Option<duress_core::history::NodeReport>)| {
             let from = standing.iter().flat_map(|(_, resolved)| &resolved.links).filter(|(_, to)| to == name);
             let mut harmed_from: Vec<Host> = from.map(|(from, _)| from.clone()).collect();
             harmed_from.sort_unstable();

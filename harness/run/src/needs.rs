@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_backend::{Backend, Family, Lacking, Places};
+use duress_deploy_api::{Backend, Family, Lacking, Places};
 use duress_fault::{Effect, Fault, HostHarm, Kind, LinkHarm, Selector, Timed};
 use thiserror::Error;
 

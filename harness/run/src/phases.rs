@@ -5,9 +5,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_backend::{Backend, HostSpec, Options};
-use duress_conductor::Wake;
-use duress_history::{EventKind, Header, Phase, Time};
+use duress_core::history::{EventKind, Header, Phase, Time};
+use duress_deploy_api::{Backend, HostSpec, Options};
+use duress_scheduler::Wake;
 use duress_workloads::Generator;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;

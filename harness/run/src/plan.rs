@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_backend::Places;
-use duress_conductor::Course;
+use duress_core::history::Host;
+use duress_deploy_api::Places;
 use duress_fault::{DiskModel, Fault};
-use duress_history::Host;
+use duress_scheduler::Course;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use duress_history::Outcome;
+use duress_core::history::Outcome;
 use duress_workloads::probe;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use duress_history::{Outcome, Phase};
+use duress_core::history::{Outcome, Phase};
 
 /// Counters of a run in progress, shared between the run and whoever shows them.
 #[derive(Clone, Debug, Default)]

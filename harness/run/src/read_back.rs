@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use duress_history::{Completion, Function, Op, Outcome, Value};
+use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_workloads::{FinalOp, Generator};
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use duress_history::{Event, EventKind, Time, jsonl};
+use duress_core::history::{Event, EventKind, Time, jsonl};
 use tokio::sync::watch;
 
 /// Looks at every event of a run as it is recorded, and says whether it has seen enough for the main
@@ -177,7 +177,7 @@ mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixStream;
 
-    use duress_history::Phase;
+    use duress_core::history::Phase;
 
     use super::*;
 

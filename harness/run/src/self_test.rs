@@ -7,7 +7,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use duress_history::{Completion, Function, Op, Outcome, Value};
+use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use tokio::time::{Instant, sleep};
 
 use crate::RunError;

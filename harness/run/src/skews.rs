@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use duress_backend::clocks::{Change, Clock, State, Whose};
-use duress_backend::{ProcessId, Site};
+use duress_core::history::Host;
+use duress_deploy_api::clocks::{Change, Clock, State, Whose};
+use duress_deploy_api::{ProcessId, Site};
 use duress_fault::{ClockChange, Clocks, Fault, HostHarm, Timed};
-use duress_history::Host;
 
 use crate::Plan;
 

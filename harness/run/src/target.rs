@@ -5,9 +5,9 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
+use duress_core::seed::Seed;
 use duress_fault::HostHarm;
-use duress_history::{Fact, NodeReport, Op, Outcome, Process, Value};
-use duress_seed::Seed;
 use smol_str::SmolStr;
 use thiserror::Error;
 

@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use duress_backend::{Backend, Error, Family, HostSpec, Inside, Lacking, Options, Places, Site};
+use duress_deploy_api::{Backend, Error, Family, HostSpec, Inside, Lacking, Options, Places, Site};
 use duress_fault::{
     ClockChange, Clocks, DiskHarm, Fault, Grudge, HostHarm, LinkHarm, Schedule, Selector, Share, Timed,
 };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use duress_plug::{Judge, Opts, Plugs};
+use duress_core::plugin::{Judge, Opts, Plugs};
 
 use crate::document::Value;
 use crate::error::Problem;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::{Effect, Fault, Grudge, Host, HostHarm, Kind, On, Plan, Schedule, Selector, Sides, Timed};
-use duress_seed::Seed;
 use serde_yaml::Value;
 
 use crate::document;
@@ -590,7 +590,7 @@ impl Surroundings<'_> {
 
     /// Whether a host of this name is one of the target's, and no client host.
     pub(crate) fn is_node(&self, name: &str) -> bool {
-        self.target.facts().groups.iter().flat_map(duress_plug::Group::names).any(|node| node == name)
+        self.target.facts().groups.iter().flat_map(duress_core::plugin::Group::names).any(|node| node == name)
     }
 
     /// The name of a node or client host of this scenario.

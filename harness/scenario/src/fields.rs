@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use duress_plug::duration;
+use duress_core::plugin::duration;
 
 use crate::document::{Entry, Located, Value};
 use crate::error::{Place, Problem, did_you_mean, shown};

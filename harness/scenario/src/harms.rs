@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use duress_core::plugin::duration;
 use duress_fault::{
     Checksum, ClockChange, Clocks, DiskHarm, DiskModel, Effect, HostHarm, Kind, LinkHarm, Nanos, Shape, Share,
 };
-use duress_plug::duration;
 use serde_yaml::Value;
 
 use crate::document;

@@ -6,11 +6,11 @@
 //! every default spelled out.
 //!
 //! Which targets and workloads there are and what can be chosen about them, it is told by
-//! [`Plugs`](duress_plug::Plugs). This crate names none, and knows nothing of how a scenario is run;
+//! [`Plugs`](duress_core::plugin::Plugs). This crate names none, and knows nothing of how a scenario is run;
 //! see `examples/` for scenarios with comments.
 //!
 //! ```
-//! use duress_plug::Plugs;
+//! use duress_core::plugin::Plugs;
 //! use duress_scenario::Scenario;
 //!
 //! let plugs = Plugs { targets: duress_kv::kit::TARGETS, workloads: duress_workloads::plugs(), judges: duress_checkers::plugs() };
@@ -41,7 +41,7 @@ mod workload;
 mod yaml;
 
 pub use checker::Checker;
-pub use duress_plug::duration::format as format_duration;
+pub use duress_core::plugin::duration::format as format_duration;
 pub use duress_yaml::nested_too_deep;
 pub use error::Error;
 pub use faults::{Faults, fault_to_yaml};

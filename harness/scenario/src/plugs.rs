@@ -1,6 +1,6 @@
 //! Options of plugs in a file: read, filled in and written as they are declared.
 
-use duress_plug::{Draft, Facts, Kind, NO_BUG, Opt, Opts, Plugs, Value};
+use duress_core::plugin::{Draft, Facts, Kind, NO_BUG, Opt, Opts, Plugs, Value};
 use serde_yaml::Value as Yaml;
 use smol_str::SmolStr;
 
@@ -167,7 +167,7 @@ impl Reader<'_> {
             Err(problem) => problem,
         };
         let Ok(name) = field.text("a bug's name") else { return Err(refused) };
-        let has = |target: &&&'static dyn duress_plug::Target| target.bugs().iter().any(|bug| bug.name == name);
+        let has = |target: &&&'static dyn duress_core::plugin::Target| target.bugs().iter().any(|bug| bug.name == name);
         let elsewhere: Vec<&str> = self.plugs.targets.iter().filter(has).map(|target| target.name()).collect();
         if elsewhere.is_empty() {
             return Err(refused);
@@ -178,8 +178,8 @@ impl Reader<'_> {
 }
 
 /// A problem that a plug has with its options, where the option stands that is to blame.
-pub(crate) fn located(problem: duress_plug::Problem, fields: &Fields<'_>) -> Problem {
-    let duress_plug::Problem { options, message, suggestion } = problem;
+pub(crate) fn located(problem: duress_core::plugin::Problem, fields: &Fields<'_>) -> Problem {
+    let duress_core::plugin::Problem { options, message, suggestion } = problem;
     let given = options.iter().find(|path| fields.has_path(path)).or(options.last());
     let found = Problem::new(fields.place_of_path(given.map_or("", |path| path)), message);
     match suggestion {

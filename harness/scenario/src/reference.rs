@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use duress_core::plugin::docs;
 use duress_fault::{Kind, On};
-use duress_plug::docs;
 
 use crate::harms;
 use crate::scenario::LIMITS;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use duress_backend::clocks::Whose;
-use duress_backend::{Network, Places, Size};
+use duress_core::plugin::{Opt, Opts, Plugs};
+use duress_core::seed::Seed;
+use duress_deploy_api::clocks::Whose;
+use duress_deploy_api::{Network, Places, Size};
 use duress_fault::{Fault, Schedule};
-use duress_plug::{Opt, Opts, Plugs};
-use duress_seed::Seed;
 use serde_yaml::Value;
 
 use crate::document::{self, Located};
@@ -406,7 +406,7 @@ impl Limits {
             max_messages: options.maybe_number("max_messages"),
             recovery: options.duration("recovery"),
             heal: match options.get("heal") {
-                duress_plug::Value::Name(name) => {
+                duress_core::plugin::Value::Name(name) => {
                     Heal::ALL.iter().find(|(known, _)| known == name).map(|(_, heal)| *heal)
                 }
                 _ => None,
@@ -496,7 +496,7 @@ fn read_heal(field: &Field<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<He
         let (kind, nodes) = (target.kind(), target.nodes());
         let message =
             format!("{}: this {kind} target of {nodes} nodes promises nothing while some are away", field.path);
-        let usual = |plug: &&&'static dyn duress_plug::Target| plug.facts(&Opts::usual(plug.options()));
+        let usual = |plug: &&&'static dyn duress_core::plugin::Target| plug.facts(&Opts::usual(plug.options()));
         let with = plugs.targets.iter().find(|plug| usual(plug).is_ok_and(|facts| facts.quorum.is_some()));
         let such = with.map_or_else(String::new, |plug| format!(", such as {}", plug.name()));
         return Err(field

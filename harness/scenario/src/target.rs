@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_plug::{Bug, Facts, Opts, Plugs, Shrink, Value};
+use duress_core::plugin::{Bug, Facts, Opts, Plugs, Shrink, Value};
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -15,7 +15,7 @@ use crate::scenario::Origin;
 #[derive(Clone)]
 pub struct Target {
     /// What it is.
-    pub plug: &'static dyn duress_plug::Target,
+    pub plug: &'static dyn duress_core::plugin::Target,
     /// What was chosen about it.
     options: Opts,
     /// What follows from that.
@@ -27,7 +27,10 @@ impl Target {
     ///
     /// # Errors
     /// If they don't go together.
-    pub fn new(plug: &'static dyn duress_plug::Target, options: Opts) -> Result<Target, duress_plug::Problem> {
+    pub fn new(
+        plug: &'static dyn duress_core::plugin::Target,
+        options: Opts,
+    ) -> Result<Target, duress_core::plugin::Problem> {
         let facts = plug.facts(&options)?;
         Ok(Target { plug, options, facts })
     }
@@ -98,7 +101,7 @@ impl Target {
         Target::new(self.plug, options).ok()
     }
 
-    /// The same target, with other values of options that [may be drawn](duress_plug::Opt::hunted) and
+    /// The same target, with other values of options that [may be drawn](duress_core::plugin::Opt::hunted) and
     /// are what they usually are. `draw` gives a value for each from the bounds, or leaves it alone. The
     /// same target if they don't go together.
     pub fn draw(&self, mut draw: impl FnMut(&'static str, (u64, u64)) -> Option<u64>) -> Target {
@@ -121,7 +124,7 @@ impl Target {
     /// The options that hunts change and in which this target is unlike `other`, which is of the same
     /// kind.
     pub fn unlike(&self, other: &Target) -> Vec<&'static str> {
-        let changed = |option: &duress_plug::Opt| option.hunted.is_some() || option.shrink == Shrink::Less;
+        let changed = |option: &duress_core::plugin::Opt| option.hunted.is_some() || option.shrink == Shrink::Less;
         let both = self.options.iter().zip(other.options.iter());
         both.filter(|((option, mine), (_, theirs))| changed(option) && mine != theirs)
             .map(|((o, _), _)| o.name)
@@ -163,7 +166,7 @@ impl Target {
     }
 
     fn of(
-        plug: &'static dyn duress_plug::Target,
+        plug: &'static dyn duress_core::plugin::Target,
         mut fields: Fields<'_>,
         plugs: &Plugs<'_>,
         base: &Path,

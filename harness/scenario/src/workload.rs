@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use duress_plug::{CONCURRENCY, Kind, OPS, Opts, Plugs, RATE, Shrink, Value};
+use duress_core::plugin::{CONCURRENCY, Kind, OPS, Opts, Plugs, RATE, Shrink, Value};
 
 use crate::Target;
 use crate::error::Problem;
@@ -14,7 +14,7 @@ use crate::scenario::Origin;
 #[derive(Clone)]
 pub struct Workload {
     /// What it is.
-    pub plug: &'static dyn duress_plug::Workload,
+    pub plug: &'static dyn duress_core::plugin::Workload,
     /// What was chosen about it.
     pub options: Opts,
 }
@@ -124,7 +124,7 @@ impl Workload {
     }
 
     fn of(
-        plug: &'static dyn duress_plug::Workload,
+        plug: &'static dyn duress_core::plugin::Workload,
         mut fields: Fields<'_>,
         target: &Target,
         plugs: &Plugs<'_>,

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use duress_plug::Plugs;
+use duress_core::plugin::Plugs;
 use duress_scenario::Scenario;
 
 #[test]

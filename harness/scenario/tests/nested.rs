@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use duress_plug::{Facts, Group, Opt, Opts, Plugs, Problem, Target};
+use duress_core::plugin::{Facts, Group, Opt, Opts, Plugs, Problem, Target};
 use duress_scenario::{Override, Scenario};
 
 struct Program;

@@ -1,6 +1,6 @@
 //! The reference of all keys, against what a scenario spells out.
 
-use duress_plug::Plugs;
+use duress_core::plugin::Plugs;
 use duress_scenario::{Scenario, reference};
 use serde_yaml::Value;
 

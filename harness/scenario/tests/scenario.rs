@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use duress_core::plugin::{Plugs, Target};
+use duress_core::seed::Seed;
 use duress_fault::{
     ClockChange, Clocks, Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Selector, Shape, Share, Timed,
 };
-use duress_plug::{Plugs, Target};
 use duress_scenario::{Error, Faults, Heal, Options, Override, Scenario};
-use duress_seed::Seed;
 use proptest::prelude::*;
 
 fn plugs() -> Plugs<'static> {
@@ -20,13 +20,14 @@ fn plugs() -> Plugs<'static> {
 /// With the targets that examples have besides.
 fn all_plugs() -> Plugs<'static> {
     static TARGETS: LazyLock<Vec<&'static dyn Target>> = LazyLock::new(|| {
-        let others = duress_locks::KITS.iter().chain(duress_elections::KITS).chain(duress_commitment::KITS);
-        let others = others.chain(duress_agreement::KITS).chain(duress_broadcast::KITS).chain(duress_calls::KITS);
-        let others = others.chain(duress_detector::KITS);
+        let others = duress_mutex::KITS.iter().chain(duress_election::KITS).chain(duress_commit::KITS);
+        let others = others.chain(duress_consensus::KITS).chain(duress_broadcast::KITS).chain(duress_rpc::KITS);
+        let others = others.chain(duress_failure_detector::KITS);
         duress_kv::kit::TARGETS.iter().copied().chain(others.map(|kit| kit.target())).collect()
     });
-    static WORKLOADS: LazyLock<Vec<&'static dyn duress_plug::Workload>> = LazyLock::new(|| {
-        let others = duress_suspicions::WORKLOADS.iter().map(|workload| *workload as &dyn duress_plug::Workload);
+    static WORKLOADS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> = LazyLock::new(|| {
+        let others =
+            duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
         duress_workloads::plugs().iter().copied().chain(others).collect()
     });
     Plugs { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_checkers::plugs() }

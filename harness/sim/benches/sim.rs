@@ -12,7 +12,7 @@ mod support;
 
 use std::time::{Duration, Instant};
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 use duress_sim::{Latency, SimPlan, Stats};
 use support::*;
 

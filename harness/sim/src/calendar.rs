@@ -145,7 +145,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    use duress_seed::Seed;
+    use duress_core::seed::Seed;
 
     #[test]
     fn things_come_in_the_order_of_time_and_then_of_putting_down() {

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use duress_history::{Client, Completion, EventKind, Invocation, Op, Outcome, Process, Value};
-use duress_machine::NodeId;
-use duress_machine::client::{self, Action, Answer, Call, Disposition};
+use duress_core::history::{Client, Completion, EventKind, Invocation, Op, Outcome, Process, Value};
+use duress_target_api::NodeId;
+use duress_target_api::client::{self, Action, Answer, Call, Disposition};
 use duress_workloads::client::{Begin, ClientMachine, at_work};
 use duress_workloads::{Next, Slot};
 use smol_str::SmolStr;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_fault::{ClockChange, Clocks};
-use duress_machine::Reading;
+use duress_target_api::Reading;
 
 /// What every wall clock shows, more or less, when a run begins: seconds since the Unix epoch.
 pub(crate) const EPOCH: u64 = 1_700_000_000;

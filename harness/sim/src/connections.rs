@@ -1,6 +1,6 @@
 //! Messages between nodes on their way.
 
-use duress_machine::NodeId;
+use duress_target_api::NodeId;
 
 use crate::event::{Event, NodeInput};
 use crate::fleet::Held;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use duress_core::seed::Decision;
 use duress_fault::DiskHarm;
-use duress_machine::wal::Tail;
-use duress_seed::Decision;
+use duress_target_api::wal::Tail;
 
 use crate::fleet::{Held, Logs, Store};
 
@@ -417,8 +417,8 @@ mod tests {
     use std::collections::BTreeMap;
     use std::fmt::Debug;
 
-    use duress_machine::wal::{self, Damage, Recovered};
-    use duress_seed::Seed;
+    use duress_core::seed::Seed;
+    use duress_target_api::wal::{self, Damage, Recovered};
 
     /// Records that are numbers.
     #[derive(Default)]

@@ -1,6 +1,6 @@
 //! What can happen at a moment of virtual time.
 
-use duress_conductor::Wake;
+use duress_scheduler::Wake;
 
 use crate::fleet::Held;
 

@@ -10,11 +10,11 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use duress_history::{Op, Process};
-use duress_machine::client::{Disposition, Outcome, Policy};
-use duress_machine::wal::{Damage, Recovered};
-use duress_machine::{NodeId, Observation, Reading, RequestId, Status, Tamper};
-use duress_seed::Seed;
+use duress_core::history::{Op, Process};
+use duress_core::seed::Seed;
+use duress_target_api::client::{Disposition, Outcome, Policy};
+use duress_target_api::wal::{Damage, Recovered};
+use duress_target_api::{NodeId, Observation, Reading, RequestId, Status, Tamper};
 
 use crate::{Digest, Done};
 
@@ -24,7 +24,7 @@ use crate::{Digest, Done};
 #[derive(Debug, PartialEq, Eq)]
 pub struct Held(pub(crate) u32);
 
-/// What happens to a node, as in [`duress_machine::Input`]. Its start is [`Fleet::start`].
+/// What happens to a node, as in [`duress_target_api::Input`]. Its start is [`Fleet::start`].
 #[derive(Debug)]
 pub enum Input {
     /// A message arrives.
@@ -55,7 +55,7 @@ pub enum Input {
     },
 }
 
-/// What a node wants done, as in [`duress_machine::Effect`].
+/// What a node wants done, as in [`duress_target_api::Effect`].
 #[derive(Debug)]
 pub enum Effect {
     /// Send a message.
@@ -122,10 +122,10 @@ pub trait Store {
 
 /// Turns log records into bytes and back.
 pub trait Logs: Store {
-    /// Appends a record's frame to `bytes`, as [`wal::encode`](duress_machine::wal::encode).
+    /// Appends a record's frame to `bytes`, as [`wal::encode`](duress_target_api::wal::encode).
     fn encode(&self, record: &Held, synced: u64, bytes: &mut Vec<u8>);
 
-    /// Reads a log's bytes, as [`Machine::read_log`](duress_machine::Machine::read_log).
+    /// Reads a log's bytes, as [`Machine::read_log`](duress_target_api::Machine::read_log).
     ///
     /// # Errors
     /// If the log is damaged in a way that no crash explains.
@@ -166,7 +166,7 @@ pub trait Fleet: Logs {
     /// How many messages of a node were forged, and how many to it had to wait.
     fn tampered(&self, node: NodeId) -> (u64, u64);
 
-    /// Whether a node is shown a message now; see [`Tampering::shows`](duress_machine::Tampering::shows).
+    /// Whether a node is shown a message now; see [`Tampering::shows`](duress_target_api::Tampering::shows).
     fn shows(&mut self, node: NodeId, from: NodeId, message: &Held, now: Reading, waited: bool) -> bool;
 
     /// What a node says of itself, if it has a process.

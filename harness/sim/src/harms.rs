@@ -5,8 +5,8 @@
 //! same whatever else is harmed. What follows from a lost or damaged packet depends on the transport
 //! and is told in [`crate::connections`] and [`crate::clients`].
 
+use duress_core::seed::Seed;
 use duress_fault::{Checksum, LinkHarm};
-use duress_seed::Seed;
 
 use crate::plan::nanos;
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use duress_fault::{HostHarm, SLICE, Share, tampered};
-use duress_machine::{Role, Status};
+use duress_target_api::{Role, Status};
 use duress_workloads::client::{ClientMachine, Leases};
 
 use crate::clock::Clock;

@@ -53,8 +53,8 @@ mod world;
 
 pub use coverage::{Coverage, Situation};
 pub use digest::Digest;
-pub use duress_conductor::Course;
 pub use duress_fault::Timed;
+pub use duress_scheduler::Course;
 pub use fleet::{Effect, Fleet, Held, Input, Logs, Store};
 pub use numbers::{Numbered, Numbering, Numbers};
 pub use plan::{Chance, Clocks, Crash, Disk, Latency, Network, SimPlan, Transport};

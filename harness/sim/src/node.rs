@@ -1,7 +1,7 @@
 //! Nodes' processes: how they start and how they end.
 
-use duress_conductor::{Departure, Fencing};
-use duress_machine::NodeId;
+use duress_scheduler::{Departure, Fencing};
+use duress_target_api::NodeId;
 
 use crate::disk::Left;
 use crate::event::{Event, NodeInput};

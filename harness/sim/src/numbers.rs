@@ -8,7 +8,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use duress_history::Host;
+use duress_core::history::Host;
 
 /// How messages and syncs get their numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use duress_conductor::{READY, Standing};
-use duress_history::{EventKind, Outcome, Phase, Sample};
-use duress_machine::Status;
+use duress_core::history::{EventKind, Outcome, Phase, Sample};
+use duress_scheduler::{READY, Standing};
+use duress_target_api::Status;
 use duress_workloads::{FinalOp, probe};
 
 use crate::Ended;
@@ -316,7 +316,7 @@ impl Running<'_> {
     }
 
     /// The nodes that have not answered, and what is known of why.
-    fn stuck(&self) -> Vec<(duress_history::Host, String)> {
+    fn stuck(&self) -> Vec<(duress_core::history::Host, String)> {
         let mut stuck = Vec::new();
         for seat in &self.s.seats {
             if seat.purpose != (Purpose::Probe { answered: false }) {

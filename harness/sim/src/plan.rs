@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use duress_conductor::Course;
-use duress_history::Host;
-use duress_seed::{Decision, Seed};
+use duress_core::history::Host;
+use duress_core::seed::{Decision, Seed};
+use duress_scheduler::Course;
 use smol_str::SmolStr;
 
 use crate::Numbering;

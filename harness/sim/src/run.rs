@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_history::{Event, Host};
+use duress_core::history::{Event, Host};
 
 use crate::{Coverage, Numbers};
 

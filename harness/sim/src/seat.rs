@@ -1,7 +1,7 @@
 //! Seats: the processes that carry out operations, and what each is doing.
 
-use duress_history::Op;
-use duress_machine::client::Call;
+use duress_core::history::Op;
+use duress_target_api::client::Call;
 use smol_str::SmolStr;
 
 use crate::fleet::Held;

@@ -1,8 +1,8 @@
 //! How a history's operations become a machine's requests, and answers become results.
 
-use duress_history::{Op, Outcome, Process, Value};
-use duress_machine::client::{self, Disposition, Policy};
-use duress_machine::{Asker, Ended, Machine, Protocol};
+use duress_core::history::{Op, Outcome, Process, Value};
+use duress_target_api::client::{self, Disposition, Policy};
+use duress_target_api::{Asker, Ended, Machine, Protocol};
 use smol_str::SmolStr;
 
 /// How an operation ended, in a history's words.

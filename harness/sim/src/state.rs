@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_conductor::Conductor;
-use duress_history::{Event as HistoryEvent, EventKind, Host, Time};
-use duress_machine::{NodeId, Status};
-use duress_seed::{Decision, Seed};
+use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
+use duress_core::seed::{Decision, Seed};
+use duress_scheduler::Conductor;
+use duress_target_api::{NodeId, Status};
 use duress_workloads::Generator;
 use duress_workloads::client::Resource;
 

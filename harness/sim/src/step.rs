@@ -1,8 +1,8 @@
 //! What reaches nodes, and what their machines want done.
 
+use duress_core::history::{EventKind, Fact, NodeReport};
 use duress_fault::DiskHarm;
-use duress_history::{EventKind, Fact, NodeReport};
-use duress_machine::{NodeId, Observation, RequestId, Status};
+use duress_target_api::{NodeId, Observation, RequestId, Status};
 use smol_str::SmolStr;
 
 use crate::event::{Event, NodeInput};

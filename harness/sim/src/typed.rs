@@ -3,11 +3,11 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use duress_history::{Op, Process};
-use duress_machine::client::{Answer, Disposition, Outcome, Policy};
-use duress_machine::wal::{self, Damage, Recovered};
-use duress_machine::{self as machine, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
-use duress_seed::Seed;
+use duress_core::history::{Op, Process};
+use duress_core::seed::Seed;
+use duress_target_api::client::{Answer, Disposition, Outcome, Policy};
+use duress_target_api::wal::{self, Damage, Recovered};
+use duress_target_api::{self as machine, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
 use serde::Serialize;
 
 use crate::fleet::{Effect, Fleet, Held, Input, Logs, Store};

@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use duress_history::Time;
-use duress_machine::NodeId;
+use duress_core::history::Time;
+use duress_target_api::NodeId;
 
 /// Something that happened inside the cluster. What clients ask and are told, and what is done to
 /// the cluster, stands in the history.

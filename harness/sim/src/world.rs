@@ -3,8 +3,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use duress_conductor::Departure;
-use duress_history::{EventKind, Header};
+use duress_core::history::{EventKind, Header};
+use duress_scheduler::Departure;
 use duress_workloads::Generator;
 
 use crate::clock::EPOCH;

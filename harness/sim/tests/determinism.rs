@@ -5,7 +5,7 @@ mod support;
 use std::process::Command;
 use std::time::Duration;
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 use duress_sim::{Crash, SimPlan, Transport};
 use support::*;
 
@@ -37,7 +37,7 @@ fn hashes(seeds: impl Iterator<Item = u64>) -> Vec<(u64, u64)> {
             let run = world.run(&plan, &config, &mut *registers(&plan, 60));
             let mut history = Vec::new();
             for event in &run.events {
-                duress_history::jsonl::write(event, &mut history).expect("memory takes every event");
+                duress_core::history::jsonl::write(event, &mut history).expect("memory takes every event");
             }
             (run.trace_hash, Seed(0).derive(&String::from_utf8_lossy(&history)).0)
         })
@@ -86,7 +86,7 @@ fn watching_changes_nothing() {
     let mut world = paxos_world();
     let unwatched = world.run(&plan, &config, &mut *registers(&plan, 60));
     let mut seen = 0;
-    let mut watch = |_: duress_history::Time, _: duress_sim::Happening<'_>| seen += 1;
+    let mut watch = |_: duress_core::history::Time, _: duress_sim::Happening<'_>| seen += 1;
     let watched = world.run_watched(&plan, &config, &mut *registers(&plan, 60), &mut watch);
     assert_eq!(unwatched.trace_hash, watched.trace_hash);
     assert_eq!(unwatched.events, watched.events);
@@ -104,10 +104,9 @@ fn a_fault_that_is_left_out_leaves_the_time_before_it_alone() {
     let mut world = paxos_world();
     let full = world.run(&with, &config, &mut *registers(&with, 60));
     let reduced = world.run(&without, &config, &mut *registers(&without, 60));
-    let main = full
-        .events
-        .iter()
-        .find(|event| matches!(event.kind, duress_history::EventKind::Phase { phase: duress_history::Phase::Main }));
+    let main = full.events.iter().find(|event| {
+        matches!(event.kind, duress_core::history::EventKind::Phase { phase: duress_core::history::Phase::Main })
+    });
     let until = main.expect("the main phase began").time.0 + last.at.as_nanos() as u64;
     let before =
         |run: &duress_sim::SimRun| run.events.iter().filter(|event| event.time.0 < until).cloned().collect::<Vec<_>>();

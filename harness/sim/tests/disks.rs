@@ -5,9 +5,9 @@ mod support;
 use std::time::Duration;
 
 use duress_checkers::{Results, Verdict};
+use duress_core::history::{EventKind, Stage};
+use duress_core::seed::Seed;
 use duress_fault::{DiskHarm, Fault, HostHarm, Selector};
-use duress_history::{EventKind, Stage};
-use duress_seed::Seed;
 use duress_sim::{SimPlan, SimRun, Timed};
 use support::*;
 

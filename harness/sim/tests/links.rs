@@ -6,9 +6,9 @@ mod support;
 use std::time::Duration;
 
 use duress_checkers::Verdict;
+use duress_core::history::{EventKind, Outcome};
+use duress_core::seed::Seed;
 use duress_fault::{Checksum, Fault, Grudge, LinkHarm, Shape, Share, Sides};
-use duress_history::{EventKind, Outcome};
-use duress_seed::Seed;
 use duress_sim::{SimPlan, SimRun, Timed, Transport};
 use support::*;
 
@@ -90,8 +90,10 @@ fn all_harms_together_break_no_promise_and_replay() {
 /// Operations that ended well while the fault was in force.
 fn served(run: &SimRun) -> usize {
     let during = |nanos: u64| (1_200_000_000..2_500_000_000).contains(&nanos);
-    let began =
-        run.events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: duress_history::Phase::Main }));
+    let began = run
+        .events
+        .iter()
+        .find(|event| matches!(event.kind, EventKind::Phase { phase: duress_core::history::Phase::Main }));
     let began = began.expect("the main phase begins").time.0;
     run.events
         .iter()

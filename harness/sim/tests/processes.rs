@@ -6,10 +6,10 @@ mod support;
 use std::time::Duration;
 
 use duress_checkers::Verdict;
+use duress_core::history::{EventKind, Evidence, Outcome, Stage};
+use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, HostHarm, LinkHarm, Selector, Share, Sides};
-use duress_history::{EventKind, Evidence, Outcome, Stage};
 use duress_kv::paxos;
-use duress_seed::Seed;
 use duress_sim::{SimPlan, SimRun, Timed};
 use support::*;
 

@@ -11,10 +11,10 @@ const PURE: &[&str] = &[
     "harness/scenario",
     "harness/seed",
     "harness/sim",
-    "nemesis/conductor",
+    "nemesis/scheduler",
     "nemesis/fault",
     "targets/kv",
-    "targets/machine",
+    "targets/api",
     "workloads",
 ];
 

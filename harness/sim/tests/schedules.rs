@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_checkers::Verdict;
+use duress_core::history::{Event, EventKind, Phase, Stage};
+use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, Part, Selector, Trigger, Turn};
-use duress_history::{Event, EventKind, Phase, Stage};
 use duress_kv::primary_backup::{self, Failover, Replication};
 use duress_kv::{bugs::Bug, paxos};
-use duress_seed::Seed;
 use duress_sim::{Ended, SimPlan, SimRun, Timed};
 use support::*;
 

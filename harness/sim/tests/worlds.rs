@@ -5,10 +5,10 @@ mod support;
 use std::time::Duration;
 
 use duress_checkers::{Results, Verdict};
+use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, HostHarm, Selector};
 use duress_kv::primary_backup::{self, Failover};
 use duress_kv::{paxos, quorum};
-use duress_seed::Seed;
 use duress_sim::{Crash, Network, SimPlan, SimRun, Timed, Transport};
 use duress_workloads::{Chosen, lock, set};
 use support::*;

@@ -1,7 +1,7 @@
 //! The page of data that the stub reads: which time to tell. Its layout is the stub's, in
 //! `stub/*.s`; this module is the one place of the arithmetic on our side.
 
-pub use duress_backend::clocks::Clock;
+pub use duress_deploy_api::clocks::Clock;
 
 /// The true time by a clock, in nanoseconds.
 pub(crate) fn now(clock: Clock) -> i64 {

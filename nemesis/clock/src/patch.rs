@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 
-pub use duress_backend::clocks::{Change, Reading, State};
+pub use duress_deploy_api::clocks::{Change, Reading, State};
 
 use crate::data::{self, Clock, ONE, Page, Saved, Setting};
 use crate::maps::{self, Mapping};

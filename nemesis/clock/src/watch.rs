@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub use duress_backend::clocks::Watch;
+pub use duress_deploy_api::clocks::Watch;
 
 use crate::{ClockError, State, read};
 

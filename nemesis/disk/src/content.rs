@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 use nix::fcntl::{FallocateFlags, fallocate};
 
 use crate::overlay::Overlay;

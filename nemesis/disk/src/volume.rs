@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use duress_backend::disks::MAX_PROBE_DELAY;
-pub use duress_backend::disks::{
+use duress_deploy_api::disks::MAX_PROBE_DELAY;
+pub use duress_deploy_api::disks::{
     Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs,
 };
 use nix::errno::Errno;

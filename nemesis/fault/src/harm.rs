@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use duress_seed::Shape;
+use duress_core::seed::Shape;
 
 use crate::Kind;
 

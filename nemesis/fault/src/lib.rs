@@ -16,7 +16,7 @@ mod resolve;
 mod schedule;
 mod trigger;
 
-pub use duress_seed::Shape;
+pub use duress_core::seed::Shape;
 pub use grudge::{Grudge, Sides};
 pub use harm::{Checksum, ClockChange, Clocks, DiskHarm, DiskModel, HostHarm, LinkHarm, Nanos, SLICE, Share, tampered};
 pub use kind::{Kind, On};

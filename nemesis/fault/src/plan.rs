@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_seed::{Seed, shuffled};
+use duress_core::seed::{Seed, shuffled};
 
 use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, Timed};
 

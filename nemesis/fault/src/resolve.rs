@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_seed::{Seed, shuffled};
+use duress_core::seed::{Seed, shuffled};
 use thiserror::Error;
 
 use crate::{Fault, Grudge, Host, HostHarm, Kind, LinkHarm, Selector, Sides};
@@ -131,7 +131,7 @@ const PICK: u64 = 4;
 const LINK: u64 = 5;
 
 impl Draw<'_> {
-    fn decide(&self, about: &[u64]) -> duress_seed::Decision {
+    fn decide(&self, about: &[u64]) -> duress_core::seed::Decision {
         let key: Vec<u64> = std::iter::once(self.key).chain(about.iter().copied()).collect();
         self.seed.decide(&key)
     }

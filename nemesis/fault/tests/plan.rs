@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::{Grudge, Kind, Plan, Schedule, Selector, View};
-use duress_seed::Seed;
 use proptest::prelude::*;
 
 proptest! {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::{
     Effect, Fault, Grudge, Host, HostHarm, LinkHarm, Resolved, Selector, Shape, Sides, Unresolvable, View,
 };
-use duress_seed::Seed;
 use proptest::prelude::*;
 
 fn view(nodes: usize, clients: usize) -> View {

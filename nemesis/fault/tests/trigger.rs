@@ -17,14 +17,14 @@ fn lookout(triggers: &[Trigger]) -> Lookout {
 #[test]
 fn what_is_so_already_does_not_become_so() {
     let mut lookout = lookout(&[becomes(Some("n1"), Part::Primary, 1), becomes(None, Part::Primary, 1)]);
-    assert_eq!(lookout.role("n1", "primary", true, 1), [], "nothing counts before the main phase");
+    assert_eq!(lookout.role("n1", "primary", true, 1), [0_usize; 0], "nothing counts before the main phase");
     lookout.begin();
-    assert_eq!(lookout.role("n1", "primary", true, 1), []);
-    assert_eq!(lookout.role("n2", "backup", false, 1), []);
+    assert_eq!(lookout.role("n1", "primary", true, 1), [0_usize; 0]);
+    assert_eq!(lookout.role("n2", "backup", false, 1), [0_usize; 0]);
     assert_eq!(lookout.role("n2", "primary", true, 2), [2]);
-    assert_eq!(lookout.role("n1", "backup", false, 2), []);
+    assert_eq!(lookout.role("n1", "backup", false, 2), [0_usize; 0]);
     assert_eq!(lookout.role("n1", "primary", true, 3), [1], "it has become so again");
-    assert_eq!(lookout.role("n1", "primary", true, 3), []);
+    assert_eq!(lookout.role("n1", "primary", true, 3), [0_usize; 0]);
     assert!(lookout.is_idle());
 }
 
@@ -32,9 +32,9 @@ fn what_is_so_already_does_not_become_so() {
 fn a_leader_of_the_next_term_has_become_one_anew() {
     let mut lookout = lookout(&[becomes(None, Part::Primary, 2), becomes(None, Part::Backup, 2)]);
     lookout.begin();
-    assert_eq!(lookout.role("n1", "leader", true, 1), []);
-    assert_eq!(lookout.role("n2", "follower", false, 1), []);
-    assert_eq!(lookout.role("n2", "follower", false, 2), [], "a follower follows on");
+    assert_eq!(lookout.role("n1", "leader", true, 1), [0_usize; 0]);
+    assert_eq!(lookout.role("n2", "follower", false, 1), [0_usize; 0]);
+    assert_eq!(lookout.role("n2", "follower", false, 2), [0_usize; 0], "a follower follows on");
     assert_eq!(lookout.role("n1", "leader", true, 2), [1]);
     assert_eq!(lookout.waiting().collect::<Vec<_>>(), [2]);
 }
@@ -45,7 +45,7 @@ fn a_node_that_comes_back_becomes_what_it_was() {
     lookout.role("n3", "replica", false, 0);
     lookout.begin();
     assert_eq!(lookout.down("n3"), [1]);
-    assert_eq!(lookout.role("n3", "recovering", false, 0), []);
+    assert_eq!(lookout.role("n3", "recovering", false, 0), [0_usize; 0]);
     assert_eq!(lookout.role("n3", "replica", false, 0), [2]);
 }
 
@@ -53,14 +53,14 @@ fn a_node_that_comes_back_becomes_what_it_was() {
 fn faults_wait_for_faults() {
     let of = |numbers: &[u64], turn| Trigger::Faults { numbers: numbers.iter().copied().collect(), turn };
     let mut lookout = lookout(&[of(&[7, 8], Turn::Starts), of(&[7, 8], Turn::Ends), Trigger::Operations(2)]);
-    assert_eq!(lookout.operation(), []);
+    assert_eq!(lookout.operation(), [0_usize; 0]);
     lookout.begin();
-    assert_eq!(lookout.fault(9, Turn::Starts), []);
+    assert_eq!(lookout.fault(9, Turn::Starts), [0_usize; 0]);
     assert_eq!(lookout.fault(8, Turn::Starts), [1], "the first of them");
-    assert_eq!(lookout.fault(7, Turn::Starts), []);
-    assert_eq!(lookout.fault(8, Turn::Ends), []);
-    assert_eq!(lookout.fault(8, Turn::Ends), [], "the same one twice is still one");
-    assert_eq!(lookout.operation(), []);
+    assert_eq!(lookout.fault(7, Turn::Starts), [0_usize; 0]);
+    assert_eq!(lookout.fault(8, Turn::Ends), [0_usize; 0]);
+    assert_eq!(lookout.fault(8, Turn::Ends), [0_usize; 0], "the same one twice is still one");
+    assert_eq!(lookout.operation(), [0_usize; 0]);
     assert_eq!(lookout.operation(), [3]);
     assert_eq!(lookout.fault(7, Turn::Ends), [2], "the last of them");
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use duress_machine::NodeId;
-use duress_machine::client::{Answer, Disposition};
+use duress_target_api::NodeId;
+use duress_target_api::client::{Answer, Disposition};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 

@@ -9,7 +9,7 @@ mod catalogue;
 
 use std::fmt;
 
-use duress_machine::wal::{self, Damage, Recovered, Tail};
+use duress_target_api::wal::{self, Damage, Recovered, Tail};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -57,7 +57,7 @@ impl Config {
 
 /// Seeds in configurations: written as their number.
 pub(crate) mod seed {
-    use duress_seed::Seed;
+    use duress_core::seed::Seed;
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(seed: &Seed, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,8 +1,8 @@
 //! What nodes state of themselves beside role, term and digest: what a story would be hard to follow
 //! without.
 
-use duress_history::Value;
-use duress_machine::{Effects, Machine, Observation};
+use duress_core::history::Value;
+use duress_target_api::{Effects, Machine, Observation};
 use smol_str::SmolStr;
 
 /// A node has started from a snapshot up to an index.

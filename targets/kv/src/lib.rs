@@ -1,7 +1,7 @@
 //! The bundled cluster: one replicated key-value and lock service in three modes, as pure
 //! machines.
 
-use duress_kit::{Kit, Machines};
+use duress_adapter::{Kit, Machines};
 
 /// The targets of this crate. What is meant by no name comes first.
 pub static KITS: &[&'static dyn Kit] = &[

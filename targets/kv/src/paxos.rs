@@ -36,8 +36,8 @@ mod snapshot;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use duress_machine::wal::{Damage, Recovered};
-use duress_machine::{Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_target_api::wal::{Damage, Recovered};
+use duress_target_api::{Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
 
 use crate::api::{Request, Response};
 use crate::bugs::{self, Bug};

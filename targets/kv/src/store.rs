@@ -23,7 +23,7 @@ pub use sessions::MAX_CLIENTS;
 use sessions::Sessions;
 pub use transaction::{Begun, Isolation};
 
-/// Whether every replica says its digest ([`Observation::Committed`](duress_machine::Observation))
+/// Whether every replica says its digest ([`Observation::Committed`](duress_target_api::Observation))
 /// after applying this index: every 64th, and before that each power of two, so that logs that differ
 /// are found out in short runs as well.
 pub fn is_checkpoint(index: u64) -> bool {

@@ -9,10 +9,10 @@ use std::time::Duration;
 use cluster::{
     Call, Clock, Cluster, Settings, Storm, check_registers, mixed_workload, patient, reading_workload, stale_read,
 };
+use duress_core::seed::Seed;
 use duress_kv::api::{Op, Reply};
 use duress_kv::paxos::{Ballot, Config, Message, Paxos, Reads, Record};
-use duress_machine::{NodeId, Role};
-use duress_seed::Seed;
+use duress_target_api::{NodeId, Role};
 
 const SEEDS: u64 = 300;
 const STORM_ENDS: Duration = Duration::from_secs(6);

@@ -5,12 +5,12 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::{Cluster, Settings, check_registers, patient, stale_read};
+use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Refusal, Reply, Request, Response};
 use duress_kv::paxos::{Ballot, Config, Message, Paxos, Reads, Record, Round, Timer};
 use duress_kv::store::Command;
-use duress_machine::client::Policy;
-use duress_machine::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId, Role};
-use duress_seed::Seed;
+use duress_target_api::client::Policy;
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId, Role};
 
 const N1: NodeId = NodeId(0);
 const N2: NodeId = NodeId(1);

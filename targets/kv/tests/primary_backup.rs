@@ -6,11 +6,11 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::{Cluster, Settings, Storm, Workload, check_registers, mixed_workload, patient, stale_read};
+use duress_core::seed::Seed;
 use duress_kv::api::{Op, Refusal, Reply, Response};
 use duress_kv::primary_backup::{Config, Failover, PrimaryBackup, Reads, Replication};
-use duress_machine::client::{Outcome, Policy};
-use duress_machine::{NodeId, Role};
-use duress_seed::Seed;
+use duress_target_api::client::{Outcome, Policy};
+use duress_target_api::{NodeId, Role};
 
 fn millis(n: u64) -> Duration {
     Duration::from_millis(n)

@@ -5,11 +5,11 @@ mod hand;
 
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Request};
 use duress_kv::primary_backup::{Config, Entry, Failover, Message, Position, PrimaryBackup, Tick};
 use duress_kv::store::{Command, Store};
-use duress_machine::{Effect, Input, Machine, NodeId, RequestId, Role};
-use duress_seed::Seed;
+use duress_target_api::{Effect, Input, Machine, NodeId, RequestId, Role};
 use hand::{Hand, Numbers, answers, fences, sent};
 
 const LONG: Duration = Duration::from_secs(2);

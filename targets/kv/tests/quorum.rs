@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::{Call, Clock, Cluster, Settings, Storm, Workload, check_registers, mixed_workload, patient, stale_read};
+use duress_core::seed::Seed;
 use duress_kv::api::{LockName, Op, Refusal, Reply, Token, Value};
 use duress_kv::quorum::{Config, Quorum, Timestamps};
-use duress_machine::NodeId;
-use duress_machine::client::{Outcome, Policy};
-use duress_seed::Seed;
+use duress_target_api::NodeId;
+use duress_target_api::client::{Outcome, Policy};
 
 /// Repeating a write that may have taken effect could write it twice.
 fn once() -> Policy {

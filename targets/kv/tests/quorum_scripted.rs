@@ -4,10 +4,10 @@ mod hand;
 
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Request};
 use duress_kv::quorum::{Answer, Ask, Config, Message, Quorum, Record, RoundId, Tag, Tick};
-use duress_machine::{Effect, Input, NodeId, RequestId};
-use duress_seed::Seed;
+use duress_target_api::{Effect, Input, NodeId, RequestId};
 use hand::{Hand, Numbers, sent};
 
 const LEASE: Duration = Duration::from_millis(500);

@@ -6,11 +6,11 @@ mod hand;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::paxos::{self, Ballot, Paxos, Round};
 use duress_kv::primary_backup::{self, Entry, Failover, Message, Position, PrimaryBackup, Tick};
 use duress_kv::store::{Command, Store};
-use duress_machine::{Effect, Machine, NodeId};
-use duress_seed::Seed;
+use duress_target_api::{Effect, Machine, NodeId};
 use hand::{Hand, sent};
 
 const LONG: Duration = Duration::from_secs(2);

@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::Kind;
-use duress_seed::Seed;
 use nix::sys::signal::Signal;
 
 use super::kinds::{all, scripted};

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use duress_backend::{Error, ProcessState};
+use duress_deploy_api::{Error, ProcessState};
 
 /// A failure of the back end. Never a fault of the target.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +50,7 @@ pub enum DeployError {
     },
     /// The fabric could not be started.
     #[error(transparent)]
-    Fabric(#[from] duress_fabric::FabricError),
+    Fabric(#[from] duress_network::FabricError),
     /// A process could not be started on a host.
     #[error("could not start {program} on {host}: {source}{}", hint(.advice))]
     Spawn {

@@ -24,7 +24,7 @@ mod plug;
 mod preflight;
 pub mod sandbox;
 
-pub use duress_fabric::{PROBE_PORT, Wire, receiver};
+pub use duress_network::{PROBE_PORT, Wire, receiver};
 pub use error::DeployError;
 pub use identity::{Identity, Life};
 pub use leftovers::{Leftover, MARK, leftovers};

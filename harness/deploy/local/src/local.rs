@@ -22,10 +22,10 @@ use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_backend::clocks::Clocks;
-use duress_backend::{HostSpec, ProcessSpec};
-use duress_fabric::{Fabric, Links, Options, PROBE_PORT, PortSpec, Prober, Wire};
-use duress_seed::Seed;
+use duress_core::seed::Seed;
+use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::{HostSpec, ProcessSpec};
+use duress_network::{Fabric, Links, Options, PROBE_PORT, PortSpec, Prober, Wire};
 
 use crate::DeployError;
 

@@ -12,14 +12,14 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::clocks::Clocks;
-use duress_backend::disks::Disks;
-use duress_backend::links::Links;
-use duress_backend::{
+use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::disks::Disks;
+use duress_deploy_api::links::Links;
+use duress_deploy_api::{
     Backend, Captured, Error, Family, HostSpec, Inside, Lacking, Network, Options, Places, Process, ProcessSpec, Site,
 };
 
-use duress_fabric::Wire;
+use duress_network::Wire;
 
 use crate::sandbox::{self, SandboxProcess};
 use crate::{DeployError, Local, cpu_time_self, preflight};
@@ -39,7 +39,7 @@ pub fn stand_ins(
     elsewhere: &[bool],
     options: &Options,
 ) -> Result<(Box<dyn Site>, Vec<Wire>), Error> {
-    let fabric = duress_fabric::Options { capture: options.capture.clone(), ..duress_fabric::Options::default() };
+    let fabric = duress_network::Options { capture: options.capture.clone(), ..duress_network::Options::default() };
     let local = Local::with_elsewhere(hosts, elsewhere, options.seed, &fabric)?;
     let far = hosts.iter().zip(elsewhere).filter(|(_, elsewhere)| **elsewhere);
     let wires = far.map(|(host, _)| local.wire(&host.name)).collect::<Result<_, _>>()?;

@@ -8,8 +8,8 @@
 
 use std::time::{Duration, Instant};
 
+use duress_core::seed::Seed;
 use duress_fault::{Timed, Trigger};
-use duress_seed::Seed;
 use duress_sim::{Chance, Clocks, Disk, Latency, Network, Numbering};
 
 use super::{Shrinker, Size};

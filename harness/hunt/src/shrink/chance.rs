@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use duress_history::Host;
+use duress_core::history::Host;
 use duress_sim::{Chance, Numbered, Numbering, Numbers, SimRun};
 
 use super::{Shrinker, steady};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use duress_core::history::{Event, EventKind, FaultEvent, Host, Phase, Stage};
 use duress_fault::{Fault, Grudge, Selector, Sides, Trigger};
-use duress_history::{Event, EventKind, FaultEvent, Host, Phase, Stage};
 use duress_scenario::Workload;
 use duress_sim::Timed;
 
@@ -119,8 +119,8 @@ fn links(directed: &[(Host, Host)]) -> Grudge {
 
 #[cfg(test)]
 mod tests {
+    use duress_core::history::Time;
     use duress_fault::Turn;
-    use duress_history::Time;
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_core::history::{EventKind, Host};
 use duress_fault::{Fault, Grudge, Selector};
-use duress_history::{EventKind, Host};
 use duress_scenario::Heal;
 use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed};
 use smol_str::SmolStr;

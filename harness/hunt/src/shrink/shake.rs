@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, LinkHarm, Timed};
-use duress_seed::Seed;
 
 use super::operations::leave_out;
 use super::{Shrinker, Size, parts};

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use duress_checkers::{Bar, FaultSpan, Report, Run, Verdict};
-use duress_history::formats::compact::Outline;
-use duress_history::{EventKind, Host, Moment, Operation, Outcome, Stage, Time, Value};
+use duress_core::history::{EventKind, Host, Moment, Operation, Outcome, Stage, Time, Value};
+use duress_formats::compact::Outline;
 use serde::Serialize;
 
 use super::lanes::Lanes;
@@ -161,7 +161,7 @@ impl Chart {
         clip(&mut facts, "facts that nodes stated", &mut left_out);
         let mut faults: Vec<Band> = run.faults.iter().filter_map(band).collect();
         clip(&mut faults, "faults", &mut left_out);
-        let phase = |(phase, time, _): &(duress_history::Phase, Time, usize)| {
+        let phase = |(phase, time, _): &(duress_core::history::Phase, Time, usize)| {
             (micros(*time), format!("{phase:?}").to_lowercase())
         };
         Some(Chart {
@@ -321,7 +321,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
                 let span = Span { from: at, to: end, role, leads: report.leads };
                 close(&report.node, open.insert(report.node.clone(), span), at);
             }
-            EventKind::Fault(fault) if fault.stage == Stage::Start && duress_history::kills(&fault.kind) => {
+            EventKind::Fault(fault) if fault.stage == Stage::Start && duress_core::history::kills(&fault.kind) => {
                 fault.hosts.iter().for_each(|host| close(host, open.remove(host), at));
             }
             _ => {}

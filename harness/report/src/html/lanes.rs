@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use duress_history::{Host, Process};
+use duress_core::history::{Host, Process};
 
 use super::source::Source;
 

@@ -230,7 +230,7 @@ mod tests {
     use std::time::Duration;
 
     use duress_checkers::{Budget, Report, Results};
-    use duress_history::formats::{Options, compact};
+    use duress_formats::{Options, compact};
 
     fn judged(text: &str, core: Vec<usize>, look: impl FnOnce(&Checked<'_>)) {
         let history = compact::read(text.as_bytes(), None, &Options::default()).unwrap();

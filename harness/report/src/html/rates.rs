@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_history::{Host, Outcome};
+use duress_core::history::{Host, Outcome};
 use serde::Serialize;
 
 use super::chart::Clock;

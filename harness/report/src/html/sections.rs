@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use duress_checkers::{Report, Results, Run, Table, Verdict};
-use duress_history::{Operation, Outcome};
+use duress_core::history::{Operation, Outcome};
 
 use super::chart::Chart;
 use super::{Curve, Escaped, Finding, Listed};
@@ -329,7 +329,7 @@ fn both_acknowledged(page: &mut String, run: &Run<'_>) {
     });
     let Some((first, new, old, at)) = late else { return };
     let (old, new) = (&old.node, &new.node);
-    let name = |node: &Option<duress_history::Host>| node.as_ref().map_or(String::new(), ToString::to_string);
+    let name = |node: &Option<duress_core::history::Host>| node.as_ref().map_or(String::new(), ToString::to_string);
     let begin = first.saturating_sub(3).max(at.saturating_sub(ROWS / 2));
     let both: Vec<_> = acts[begin..].iter().filter(|act| act.node == *old || act.node == *new).take(ROWS).collect();
     let row = |act: &&&Operation| {

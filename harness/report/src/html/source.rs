@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use duress_history::Operation;
-use duress_history::formats::compact::{Compact, Outline};
+use duress_core::history::Operation;
+use duress_formats::compact::{Compact, Outline};
 
 /// The operations of a history, in the order of their invocations.
 #[derive(Clone, Copy)]

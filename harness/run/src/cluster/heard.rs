@@ -4,9 +4,9 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use duress_conductor::NodeSight;
-use duress_history::observed::{ROLE_POLLS, SidecarExit};
-use duress_history::{EventKind, Host, NodeReport, Sample};
+use duress_core::history::observed::{ROLE_POLLS, SidecarExit};
+use duress_core::history::{EventKind, Host, NodeReport, Sample};
+use duress_scheduler::NodeSight;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Cluster, Node, Setup, data, lock};

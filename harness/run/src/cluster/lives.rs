@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_backend::{Process, ProcessState, Resource};
+use duress_deploy_api::{Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
 use super::{Cluster, Setup, control, data, lock, spawn};

@@ -18,13 +18,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use duress_backend::disks::{Disk, Model};
-use duress_backend::{Process, ProcessId, ProcessSpec, ProcessState, Resource, Site, Slowness};
-use duress_conductor::{Conductor, Wake};
+use duress_core::history::{EventKind, Host, NodeReport, Sample};
+use duress_core::seed::Seed;
+use duress_deploy_api::disks::{Disk, Model};
+use duress_deploy_api::{Process, ProcessId, ProcessSpec, ProcessState, Resource, Site, Slowness};
 use duress_fault::DiskModel;
 use duress_fault::HostHarm;
-use duress_history::{EventKind, Host, NodeReport, Sample};
-use duress_seed::Seed;
+use duress_scheduler::{Conductor, Wake};
 use tokio::sync::{mpsc, watch};
 
 use crate::conducting::Conducting;
@@ -153,7 +153,7 @@ impl Cluster {
         let wanted = plan.hand.is_some() && site.disks().is_ok();
         let disks: Vec<Arc<dyn Disk>> = match wanted || plan.harms_disks() {
             true => {
-                let disks = site.disks().map_err(duress_backend::Error::from)?;
+                let disks = site.disks().map_err(duress_deploy_api::Error::from)?;
                 let mount = |name: &Host| disks.mount(name, &data(&plan.directory, name));
                 plan.course.nodes.iter().map(mount).collect::<Result<_, _>>()?
             }

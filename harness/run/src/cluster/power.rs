@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::ProcessState;
-use duress_conductor::{Departure, Fencing};
+use duress_deploy_api::ProcessState;
+use duress_scheduler::{Departure, Fencing};
 
 use super::{Cluster, lock};
 use crate::RunError;

@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::history::{Host, Stage};
 use duress_fault::{HostHarm, Resolved};
-use duress_history::{Host, Stage};
 
 use super::links::LONGER_WAITS;
 use super::{Found, InForce, Nemesis, blocking};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::clocks::{Enough, Watch};
-use duress_backend::{ErrorKind, Process, ProcessState};
+use duress_core::history::{Host, Stage};
+use duress_deploy_api::clocks::{Enough, Watch};
+use duress_deploy_api::{ErrorKind, Process, ProcessState};
 use duress_fault::{ClockChange, Clocks, Resolved};
-use duress_history::{Host, Stage};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::time::Instant;
 

@@ -5,8 +5,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_conductor::Found;
 use duress_fault::Effect;
+use duress_scheduler::Found;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Force, InForce, Nemesis};
@@ -59,7 +59,7 @@ impl Nemesis {
         probes: impl Future<Output = Result<Found, RunError>>,
     ) -> Result<Found, RunError> {
         let conducting = &self.cluster.conducting;
-        let due = conducting.lock().fault(in_force.number).and_then(duress_conductor::InForce::due);
+        let due = conducting.lock().fault(in_force.number).and_then(duress_scheduler::InForce::due);
         let fallback = async {
             let Some(due) = due else { return pending().await };
             let due = conducting.moment(due);

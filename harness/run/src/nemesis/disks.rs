@@ -8,12 +8,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::disks::{
+use duress_core::history::{Host, Stage};
+use duress_core::seed::Seed;
+use duress_deploy_api::disks::{
     Call, Calls, Conditions, Counters, Disk, Flip, LossReport, MAX_PROBE_DELAY, PowerCut, Syncs,
 };
 use duress_fault::{DiskHarm, Effect, HostHarm, Resolved};
-use duress_history::{Host, Stage};
-use duress_seed::Seed;
 use tokio::time::Instant;
 
 use super::{Found, InForce, Nemesis, blocking};

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use duress_backend::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
+use duress_core::history::{Host, Stage};
+use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
 use duress_fault::{Effect, LinkHarm, Resolved};
-use duress_history::{Host, Stage};
 
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
@@ -95,7 +95,7 @@ impl Nemesis {
     }
 
     fn links(&self) -> Result<&dyn Links, RunError> {
-        Ok(self.cluster.site.links().map_err(duress_backend::Error::from)?)
+        Ok(self.cluster.site.links().map_err(duress_deploy_api::Error::from)?)
     }
 
     /// Makes links do what is in force on them, all at the same moment.

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use duress_backend::ProcessState;
-use duress_conductor::Order;
-use duress_history::Host;
+use duress_core::history::Host;
+use duress_deploy_api::ProcessState;
+use duress_scheduler::Order;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

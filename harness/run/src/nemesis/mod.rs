@@ -1,4 +1,4 @@
-//! The nemesis: obeys the [conductor](duress_conductor), which has faults applied, measured and
+//! The nemesis: obeys the [conductor](duress_scheduler), which has faults applied, measured and
 //! undone.
 
 mod addresses;
@@ -16,11 +16,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::ProcessId;
-use duress_conductor::{Conductor, Found, Order, Sight, Wake};
+use duress_core::history::{Host, Stage};
+use duress_core::seed::Seed;
+use duress_deploy_api::ProcessId;
 use duress_fault::{Effect, Fault, HostHarm, Resolved};
-use duress_history::{Host, Stage};
-use duress_seed::Seed;
+use duress_scheduler::{Conductor, Found, Order, Sight, Wake};
 use smol_str::SmolStr;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_backend::{Knocked, ProcessState, Resource};
+use duress_core::history::{Host, Stage};
+use duress_deploy_api::{Knocked, ProcessState, Resource};
 use duress_fault::{HostHarm, Resolved, Share};
-use duress_history::{Host, Stage};
 use tokio::time::Instant;
 
 use super::lives::Lives;

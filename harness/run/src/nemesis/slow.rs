@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::thread;
 
-use duress_backend::{Process, Slowness, Watched};
+use duress_deploy_api::{Process, Slowness, Watched};
 use duress_fault::{SLICE, Share};
 
 /// For how many slices a process is looked at when its share is measured.

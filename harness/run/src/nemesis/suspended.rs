@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use duress_backend::clocks::Clock;
-use duress_backend::{Error, ProcessState};
+use duress_core::history::Stage;
+use duress_deploy_api::clocks::Clock;
+use duress_deploy_api::{Error, ProcessState};
 use duress_fault::{ClockChange, Clocks, HostHarm, Resolved};
-use duress_history::Stage;
 
 use super::{Force, Found, InForce, Nemesis, blocking, release};
 use crate::RunError;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use duress_core::history::{Host, Stage};
 use duress_fault::{ClockChange, Clocks, HostHarm};
-use duress_history::{Host, Stage};
 
 use super::Measured;
 use crate::clock::Clock;

@@ -1,7 +1,7 @@
 //! Counts which faults meet whom in which situation.
 
 use duress_fault::{Effect, LinkHarm, Resolved};
-use duress_machine::Role;
+use duress_target_api::Role;
 
 use crate::host::role_name;
 use crate::state::Running;

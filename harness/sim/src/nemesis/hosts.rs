@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use duress_conductor::InForce;
+use duress_core::history::{Host, Stage};
 use duress_fault::{DiskHarm, Effect, HostHarm, Share};
-use duress_history::{Host, Stage};
+use duress_scheduler::InForce;
 
 use super::Measured;
 use crate::event::Event;

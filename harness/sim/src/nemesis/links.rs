@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use duress_conductor::{Found, InForce};
+use duress_core::history::{Host, Stage};
 use duress_fault::{Checksum, LinkHarm, Resolved, Shape, Share};
-use duress_history::{Host, Stage};
+use duress_scheduler::{Found, InForce};
 use smol_str::SmolStr;
 
 use super::Measured;

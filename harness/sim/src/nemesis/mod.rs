@@ -1,4 +1,4 @@
-//! The nemesis: obeys the [conductor](duress_conductor), which has faults applied, measured and
+//! The nemesis: obeys the [conductor](duress_scheduler), which has faults applied, measured and
 //! undone.
 //!
 //! The evidence is found by looking at what the faults act upon, not at what the nemesis believes
@@ -12,9 +12,9 @@ mod processes;
 
 use std::collections::BTreeMap;
 
-use duress_conductor::{Found, InForce, NodeSight, Order, Sight};
+use duress_core::history::{EventKind, FaultEvent, Host, Stage};
 use duress_fault::{Effect, Resolved};
-use duress_history::{EventKind, FaultEvent, Host, Stage};
+use duress_scheduler::{Found, InForce, NodeSight, Order, Sight};
 use smol_str::SmolStr;
 
 use crate::event::Event;
@@ -31,7 +31,7 @@ impl Running<'_> {
 
     /// What is seen of the cluster at this moment.
     fn sight(&self) -> Sight {
-        let leads = |status: duress_machine::Status| status.role.leads().then_some(status.term);
+        let leads = |status: duress_target_api::Status| status.role.leads().then_some(status.term);
         let nodes = self.s.nodes.iter().map(|node| NodeSight { runs: node.up(), leads: node.report.and_then(leads) });
         Sight { nodes: nodes.collect(), holder: self.holder() }
     }

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use duress_conductor::InForce;
+use duress_core::history::Stage;
 use duress_fault::{Effect, HostHarm, SLICE, tampered};
-use duress_history::Stage;
-use duress_machine::{NodeId, Tamper};
+use duress_scheduler::InForce;
+use duress_target_api::{NodeId, Tamper};
 use smol_str::format_smolstr;
 
 use super::Measured;

@@ -9,15 +9,15 @@
 use std::time::Duration;
 
 use duress_checkers::{Results, Run, Settings, Verdict, check_all};
+use duress_core::history::{Function, Op, Outcome, Process, Value};
+use duress_core::seed::Seed;
 use duress_fault::{
     ClockChange, Clocks, DiskHarm, Effect, Fault, Grudge, HostHarm, Kind, LinkHarm, Plan, Selector, Shape, Share, Sides,
 };
-use duress_history::{Function, Op, Outcome, Process, Value};
 use duress_kv::{api, paxos, primary_backup, quorum};
-use duress_machine::Machine;
-use duress_machine::client::{self, Policy};
-use duress_seed::Seed;
 use duress_sim::{Done, Ended, Service, SimPlan, SimRun, Timed, Typed, Watch, World};
+use duress_target_api::Machine;
+use duress_target_api::client::{self, Policy};
 use duress_workloads::{Chosen, Generator, Size, register};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 

@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::{fs, io};
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 
 use super::{Flip, Volume};
 use crate::content::Content;
@@ -21,7 +21,7 @@ impl Volume {
             .into_iter()
             .filter(|(_, inode)| self.tree.inode(*inode).is_ok_and(|inode| !inode.own))
             .collect();
-        for (at, file) in duress_seed::shuffled(seed, &[0], files.len()).into_iter().enumerate() {
+        for (at, file) in duress_core::seed::shuffled(seed, &[0], files.len()).into_iter().enumerate() {
             let (path, inode) = &files[file];
             let (content, object) = self.tree.content(*inode)?;
             let length = content.durable_size();

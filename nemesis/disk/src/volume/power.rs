@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::time::Instant;
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 
 use super::{LossReport, LostChange, LostPath, Model, Pending, PowerCut, Syncs, Volume, Write};
 use crate::content::PAGE;

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use duress_core::seed::Seed;
 use duress_disk::{Conditions, Counters, Disk, Loss, Syncs};
-use duress_seed::Seed;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 

@@ -55,7 +55,7 @@ fn main() -> ExitCode {
     {
         return faults::serve(Path::new(directory));
     }
-    duress_trials::run(TESTS, || {
+    duress_testkit::run(TESTS, || {
         duress_disk::device().map_err(|error| error.to_string())?;
         enter_namespaces()
     })

@@ -9,8 +9,8 @@ mod quorum;
 
 use std::time::Duration;
 
-use duress_plug::{Opt, Opts, Problem, Rule, Shrink, Target};
-use duress_seed::Seed;
+use duress_core::plugin::{Opt, Opts, Problem, Rule, Shrink, Target};
+use duress_core::seed::Seed;
 
 use crate::bugs::{Bug, Mode};
 use crate::config::Config;
@@ -81,9 +81,9 @@ fn bug(options: &Opts) -> Option<Bug> {
 }
 
 /// The bugs of a mode.
-fn bugs(mode: Mode) -> Vec<duress_plug::Bug> {
+fn bugs(mode: Mode) -> Vec<duress_core::plugin::Bug> {
     let fit = Bug::ALL.iter().filter(|bug| bug.modes().contains(&mode));
-    fit.map(|bug| duress_plug::Bug {
+    fit.map(|bug| duress_core::plugin::Bug {
         name: bug.name(),
         about: bug.description(),
         workload: Some(bug.needs().workload.name()),
@@ -122,7 +122,7 @@ fn check_heartbeat(heartbeat: Duration, key: &'static str, timeout: Duration) ->
 
 #[cfg(test)]
 mod tests {
-    use duress_plug::{Kind, Value};
+    use duress_core::plugin::{Kind, Value};
 
     use super::*;
 

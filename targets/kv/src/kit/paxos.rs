@@ -1,7 +1,7 @@
 //! The `paxos` target.
 
-use duress_plug::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target};
-use duress_seed::Seed;
+use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_core::seed::Seed;
 
 use super::{Kit, WAITS, check_heartbeat, count, heartbeat, majority, snapshot_every};
 use crate::bugs::Mode;

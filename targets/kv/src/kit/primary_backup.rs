@@ -1,7 +1,7 @@
 //! The `primary-backup` target.
 
-use duress_plug::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target, Value};
-use duress_seed::Seed;
+use duress_core::plugin::{Bug, Facts, Group, Opt, Opts, Problem, Rule, Target, Value};
+use duress_core::seed::Seed;
 
 use super::{Kit, MAX_NODES, WAITS, check_heartbeat, count, heartbeat, majority, snapshot_every};
 use crate::bugs::Mode;

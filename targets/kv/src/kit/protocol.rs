@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use duress_history::{Function, Op, Value};
-use duress_machine::client::Answer;
-use duress_machine::{Asker, Explored, Protocol, Reply};
-use duress_plug::{Opts, Target};
-use duress_seed::Seed;
+use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::{Opts, Target};
+use duress_core::seed::Seed;
+use duress_target_api::client::Answer;
+use duress_target_api::{Asker, Explored, Protocol, Reply};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 
 use super::{Kit, explored};

@@ -1,7 +1,7 @@
 //! The `quorum` target.
 
-use duress_plug::{Bug, Draft, Facts, Group, Opt, Opts, Problem, Rule, Shrink, Target, Value};
-use duress_seed::Seed;
+use duress_core::plugin::{Bug, Draft, Facts, Group, Opt, Opts, Problem, Rule, Shrink, Target, Value};
+use duress_core::seed::Seed;
 
 use super::{Kit, MAX_NODES, WAITS, count, majority, snapshot_every};
 use crate::bugs::Mode;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duress_machine::{Effects, NodeId, Observation, Reading};
+use duress_target_api::{Effects, NodeId, Observation, Reading};
 
 use super::log::Entry;
 use super::{Ballot, Grant, Message, Part, Paxos, Reads, Record, Round};

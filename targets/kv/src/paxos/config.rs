@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_seed::Seed;
+use duress_core::seed::Seed;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
@@ -94,7 +94,7 @@ impl Default for Config {
 
 /// A seed is written as its number.
 mod seed {
-    use duress_seed::Seed;
+    use duress_core::seed::Seed;
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub(super) fn serialize<S: Serializer>(seed: &Seed, serializer: S) -> Result<S::Ok, S::Error> {

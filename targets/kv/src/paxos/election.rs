@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_machine::{Effect, Effects, NodeId, Reading};
+use duress_target_api::{Effect, Effects, NodeId, Reading};
 
 use super::{Ballot, Config, Grant, Message, Part, Paxos, Reads, Timer};
 use crate::bugs::Bug;

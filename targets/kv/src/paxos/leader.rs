@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_machine::{Effects, NodeId, Reading};
+use duress_target_api::{Effects, NodeId, Reading};
 
 use super::snapshot::Outgoing;
 use super::{Grant, Message, Part, Paxos, Reads, Round, Timer, fitting};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_machine::NodeId;
+use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::store::Command;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duress_machine::{Effects, NodeId, Reading};
+use duress_target_api::{Effects, NodeId, Reading};
 
 use super::log::Entry;
 use super::{Ballot, CHUNK, Grant, Part, Paxos, Reads, Record};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use duress_machine::{Effects, Reading, RequestId};
+use duress_target_api::{Effects, Reading, RequestId};
 
 use super::{CHUNK, Part, Paxos, Reads};
 use crate::api::{ClientId, Op, Refusal, Request, Response, Step};
@@ -180,7 +180,7 @@ impl Paxos {
     }
 
     /// Answers everybody: this node doesn't lead any more. What was proposed may yet be chosen.
-    pub(super) fn dismiss(&mut self, leader: Option<duress_machine::NodeId>, effects: &mut Effects<Self>) {
+    pub(super) fn dismiss(&mut self, leader: Option<duress_target_api::NodeId>, effects: &mut Effects<Self>) {
         let desk = std::mem::take(&mut self.desk);
         let mut waiting = desk.waiting;
         let mut never_proposed: Vec<RequestId> = Vec::new();

@@ -1,6 +1,6 @@
 //! A backup: takes in the primary's log or its snapshot.
 
-use duress_machine::{Effect, Effects, NodeId, Observation, Reading, Role};
+use duress_target_api::{Effect, Effects, NodeId, Observation, Reading, Role};
 
 use super::PrimaryBackup;
 use super::log::Log;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_machine::{Effect, Effects, NodeId, Reading, Role};
+use duress_target_api::{Effect, Effects, NodeId, Reading, Role};
 
 use super::message::{Message, Position};
 use super::{Awaited, Failover, PrimaryBackup};

@@ -32,8 +32,8 @@ mod primary;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_machine::wal::{Damage, Recovered};
-use duress_machine::{
+use duress_target_api::wal::{Damage, Recovered};
+use duress_target_api::{
     Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
 };
 

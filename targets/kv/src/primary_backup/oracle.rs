@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_machine::{Effect, Effects, NodeId, Reading};
+use duress_target_api::{Effect, Effects, NodeId, Reading};
 use serde::{Deserialize, Serialize};
 
 use super::message::{Message, Record};

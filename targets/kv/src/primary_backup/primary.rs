@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_machine::{Effect, Effects, NodeId, Reading, RequestId, Role};
+use duress_target_api::{Effect, Effects, NodeId, Reading, RequestId, Role};
 use smol_str::format_smolstr;
 
 use super::log::PART_BYTES;

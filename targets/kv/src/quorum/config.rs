@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use duress_machine::NodeId;
-use duress_seed::Seed;
+use duress_core::seed::Seed;
+use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use duress_machine::{Effect, Effects, NodeId, Reading, RequestId};
+use duress_target_api::{Effect, Effects, NodeId, Reading, RequestId};
 
 use super::config::Timestamps;
 use super::message::{Answer, Ask, Message, RoundId, Tag};

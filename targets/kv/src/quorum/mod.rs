@@ -23,8 +23,8 @@ mod replica;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use duress_machine::wal::{Damage, Recovered};
-use duress_machine::{Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_target_api::wal::{Damage, Recovered};
+use duress_target_api::{Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, Role, Status};
 
 use crate::api;
 use crate::bugs::{self, Bug};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_machine::{NodeId, RequestId};
+use duress_target_api::{NodeId, RequestId};
 
 use super::message::{Answer, Ask, Tag};
 use crate::api::{ClientId, Key, LockName, Value};

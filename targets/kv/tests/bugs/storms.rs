@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::Op;
 use duress_kv::bugs::Bug;
 use duress_kv::paxos::{self, Paxos};
 use duress_kv::primary_backup::{self, Failover, PrimaryBackup};
 use duress_kv::quorum::{self, Quorum};
-use duress_machine::NodeId;
-use duress_machine::client::Policy;
-use duress_seed::Seed;
+use duress_target_api::NodeId;
+use duress_target_api::client::Policy;
 
 use crate::cluster::{Settings, Storm, patient};
 use crate::world::{Load, World, judge, millis};

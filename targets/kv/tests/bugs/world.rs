@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, LockName, Op, Reply, Token};
-use duress_machine::NodeId;
-use duress_machine::client::Policy;
-use duress_seed::Seed;
+use duress_target_api::NodeId;
+use duress_target_api::client::Policy;
 
 use crate::cluster::{
     Call, Clock, Cluster, Replies, Service, Settings, Storm, Workload, check_registers, mixed_workload, patient,

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::{ClientId, Op, Reply, Request, Response};
-use duress_machine::client::{self, Action, Outcome, Policy};
-use duress_machine::{Input, NodeId, RequestId};
-use duress_seed::Seed;
+use duress_target_api::client::{self, Action, Outcome, Policy};
+use duress_target_api::{Input, NodeId, RequestId};
 
 use super::{Cluster, Event, Service};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use duress_kv::api::{Key, Op, Refusal, Reply, Value};
-use duress_machine::client::Outcome;
+use duress_target_api::client::Outcome;
 
 use super::Call;
 

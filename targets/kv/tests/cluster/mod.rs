@@ -21,9 +21,9 @@ mod storm;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_kv::api::{Request, Response};
-use duress_machine::{Effect, Effects, Input, Machine, NodeId, Observation, RequestId};
-use duress_seed::Seed;
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Observation, RequestId};
 
 pub use clients::{Call, Client, Replies, Workload, mixed_workload, patient, reading_workload};
 pub use linearizable::{check_registers, stale_read};
@@ -161,7 +161,7 @@ impl<M: Service> Cluster<M> {
     }
 
     /// What a node that is up says of itself.
-    pub fn status(&self, node: NodeId) -> Option<duress_machine::Status> {
+    pub fn status(&self, node: NodeId) -> Option<duress_target_api::Status> {
         Some(self.machine(node)?.status(self.nodes[usize::from(node.0)].clock.read(self.now)))
     }
 
@@ -357,7 +357,7 @@ impl<M: Service> Cluster<M> {
         }
     }
 
-    fn judge(&mut self, node: NodeId, life: u64, status: duress_machine::Status) {
+    fn judge(&mut self, node: NodeId, life: u64, status: duress_target_api::Status) {
         if status.role.leads() {
             let first = *self.leaders.entry(status.term).or_insert((node, life));
             if first != (node, life) {
@@ -443,7 +443,7 @@ impl<M: Service> Cluster<M> {
         self.steps
     }
 
-    fn decide(&mut self, key: &[u64]) -> duress_seed::Decision {
+    fn decide(&mut self, key: &[u64]) -> duress_core::seed::Decision {
         let step = self.next_step();
         let mut whole = vec![step];
         whole.extend_from_slice(key);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_machine::{Machine, Reading};
+use duress_target_api::{Machine, Reading};
 
 use super::{Event, Service};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_machine::NodeId;
+use duress_target_api::NodeId;
 
 use super::{Cluster, Event, Service};
 

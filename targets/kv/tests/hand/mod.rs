@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use duress_machine::{Effect, Effects, Input, Machine, NodeId, Reading};
-use duress_seed::{Seed, Stream};
+use duress_core::seed::{Seed, Stream};
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading};
 use rand::RngExt as _;
 
 /// A machine with a disk that is durable when the test says so.

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use duress_backend::clocks::{Change, Clock, Clocks, Enough, State, Watch};
-use duress_backend::{Error, ProcessId};
 use duress_clock::{ClockError, HostClock};
+use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch};
+use duress_deploy_api::{Error, ProcessId};
 
 use super::spawn::{THIS_PROGRAM, program_name};
 

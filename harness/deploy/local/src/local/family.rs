@@ -7,8 +7,8 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
-use duress_backend::ProcessState;
 use duress_clock::HostClock;
+use duress_deploy_api::ProcessState;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -8,7 +8,7 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use duress_backend::HostSpec;
+use duress_deploy_api::HostSpec;
 use nix::sched::{CloneFlags, setns, unshare};
 
 use super::netlink::{Batch, FIRST_INDEX, Mac, VethEnd};

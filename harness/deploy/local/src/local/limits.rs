@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 
-use duress_backend::Resource;
+use duress_deploy_api::Resource;
 use nix::errno::Errno;
 
 fn number(resource: Resource) -> libc::__rlimit_resource_t {

@@ -4,9 +4,9 @@
 use std::net::Ipv4Addr;
 use std::sync::{Mutex, PoisonError};
 
-use duress_backend::clocks::Clocks;
-use duress_backend::{Network, ProcessSpec};
-use duress_fabric::Wire;
+use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::{Network, ProcessSpec};
+use duress_network::Wire;
 use serde::{Deserialize, Serialize};
 
 use super::hosts::{self, HostNamespace};

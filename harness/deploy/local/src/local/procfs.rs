@@ -7,8 +7,8 @@ use std::net::SocketAddrV4;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_backend::ProcessState;
 use duress_clock::HostClock;
+use duress_deploy_api::ProcessState;
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 

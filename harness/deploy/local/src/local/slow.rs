@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use duress_backend::{ProcessState, Slowness, Watched};
+use duress_deploy_api::{ProcessState, Slowness, Watched};
 
 use super::process::{Held, Process, lock};
 use crate::DeployError;

@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use duress_backend::ProcessSpec;
+use duress_deploy_api::ProcessSpec;
 use nix::errno::Errno;
 
 use super::clocks::HostClocks;

@@ -14,7 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::ptr::null;
 
-use duress_backend::ProcessSpec;
+use duress_deploy_api::ProcessSpec;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use duress_backend::clocks::{Change, Clock, Clocks, Enough, State, Watch};
-use duress_backend::{Error, ProcessId};
+use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch};
+use duress_deploy_api::{Error, ProcessId};
 
 use super::Here;
 

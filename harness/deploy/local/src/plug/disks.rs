@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use duress_backend::Error;
-use duress_backend::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
+use duress_core::seed::Seed;
+use duress_deploy_api::Error;
+use duress_deploy_api::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
 use duress_disk::{OWN_PREFIX, apart};
-use duress_seed::Seed;
 
 /// The bytes that a probe writes over each other.
 const PROBE: usize = 512;

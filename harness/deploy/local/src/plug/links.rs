@@ -4,8 +4,8 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-use duress_backend::Error;
-use duress_backend::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
+use duress_deploy_api::Error;
+use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, Shots, Volley};
 
 use super::Here;
 
@@ -15,10 +15,10 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const ANSWER: Duration = Duration::from_millis(500);
 
 impl Here {
-    fn link(&self, (from, to): &Link) -> Result<duress_fabric::Link, Error> {
+    fn link(&self, (from, to): &Link) -> Result<duress_network::Link, Error> {
         let links = self.0.links();
         match (links.port(from), links.port(to)) {
-            (Some(from), Some(to)) if from != to => Ok(duress_fabric::Link { from, to }),
+            (Some(from), Some(to)) if from != to => Ok(duress_network::Link { from, to }),
             _ => Err(Error::failed(format!("there is no link {from} -> {to}"))),
         }
     }
@@ -34,7 +34,7 @@ impl Links for Here {
     fn look(&self, links: &[Link]) -> Result<Vec<(Rule, Counters)>, Error> {
         let fabric = self.0.links();
         let look = |link| {
-            let duress_fabric::Link { from, to } = self.link(link)?;
+            let duress_network::Link { from, to } = self.link(link)?;
             Ok((fabric.rule(from, to), fabric.counters(from, to)))
         };
         links.iter().map(look).collect()

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_backend::{Error, Exit, Knocked, ProcessId, ProcessState, Resource, Slowness, Watched};
+use duress_deploy_api::{Error, Exit, Knocked, ProcessId, ProcessState, Resource, Slowness, Watched};
 use nix::sys::signal::Signal;
 
 use crate::Process;
@@ -13,7 +13,7 @@ use crate::Process;
 /// How long a connection is waited for, to be made and to be taken in.
 const KNOCK_PATIENCE: Duration = Duration::from_millis(100);
 
-impl duress_backend::Process for Process {
+impl duress_deploy_api::Process for Process {
     fn id(&self) -> ProcessId {
         ProcessId(self.pid().into())
     }

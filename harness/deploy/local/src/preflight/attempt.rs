@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::net::UnixStream;
 
-use duress_backend::Network;
+use duress_deploy_api::Network;
 use nix::errno::Errno;
 
 use crate::DeployError;

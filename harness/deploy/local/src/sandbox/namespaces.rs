@@ -4,7 +4,7 @@
 use std::fs;
 use std::io;
 
-use duress_backend::Network;
+use duress_deploy_api::Network;
 use nix::errno::Errno;
 use nix::unistd::{getegid, geteuid};
 

@@ -9,9 +9,9 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use duress_backend::Network;
+use duress_core::seed::Seed;
+use duress_deploy_api::Network;
 use duress_local::sandbox::{self, SandboxProcess};
-use duress_seed::Seed;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -11,10 +11,10 @@ use std::process::{Command, ExitCode};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_backend::{HostSpec, Network, ProcessSpec, ProcessState, Resource};
-use duress_fabric::Rule;
+use duress_core::seed::Seed;
+use duress_deploy_api::{HostSpec, Network, ProcessSpec, ProcessState, Resource};
 use duress_local::{DeployError, Local, Process, cpu_time_self, sandbox};
-use duress_seed::Seed;
+use duress_network::Rule;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{getpid, getppid};
 

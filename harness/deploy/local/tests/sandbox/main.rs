@@ -13,7 +13,7 @@ use std::io::{Read, Seek};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
-use duress_trials::Case;
+use duress_testkit::Case;
 use nix::unistd::{alarm, geteuid};
 
 /// The user that owns nothing, by convention (user_namespaces(7)).
@@ -63,7 +63,7 @@ fn run_all() -> ExitCode {
             trials.push(Case::new(format!("{}{suffix}", case.name), run).lacking(missing.clone()));
         }
     }
-    duress_trials::run_cases(trials)
+    duress_testkit::run_cases(trials)
 }
 
 /// Runs a case: its status and what it said. A file takes that down, not a pipe, whose end would

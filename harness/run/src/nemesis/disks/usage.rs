@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use duress_backend::disks::LossReport;
-use duress_conductor::Found;
-use duress_history::Host;
+use duress_core::history::Host;
+use duress_deploy_api::disks::LossReport;
+use duress_scheduler::Found;
 
 use super::super::{InForce, Nemesis, blocking};
 use super::Force;

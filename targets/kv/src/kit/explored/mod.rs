@@ -7,7 +7,7 @@ pub(super) mod quorum;
 
 use std::time::Duration;
 
-use duress_machine::Reading;
+use duress_target_api::Reading;
 
 use crate::api::Op;
 use crate::store::Command;

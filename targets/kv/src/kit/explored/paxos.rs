@@ -1,6 +1,6 @@
 //! Multi-Paxos as a model checker sees it.
 
-use duress_machine::{Explored, Machine, Pace, Role};
+use duress_target_api::{Explored, Machine, Pace, Role};
 
 use super::{NOW, command_words};
 use crate::paxos::{Ballot, Config, Message, Paxos, Timer};

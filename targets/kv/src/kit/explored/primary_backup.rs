@@ -1,6 +1,6 @@
 //! Primary-backup as a model checker sees it.
 
-use duress_machine::{Explored, Machine, Pace};
+use duress_target_api::{Explored, Machine, Pace};
 
 use super::{NOW, command_words};
 use crate::primary_backup::{Config, Failover, Message, PrimaryBackup, Ruling, Tick};

@@ -1,6 +1,6 @@
 //! Quorums as a model checker sees them.
 
-use duress_machine::{Explored, Pace};
+use duress_target_api::{Explored, Pace};
 
 use crate::quorum::{Answer, Ask, Config, Message, Quorum, Tick};
 

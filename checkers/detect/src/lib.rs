@@ -1,0 +1,1 @@
+//! Infers the model of a history.

@@ -1,0 +1,162 @@
+//! How long it takes to judge large generated histories, and how much memory.
+//!
+//! `cargo bench -p duress-isolation` runs everything, `… -- lists` what has this in its name. Each case runs
+//! in a process of its own, so that its peak memory is its own.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use duress_core::history::Conventions;
+use duress_core::seed::Seed;
+use duress_formats::plain::{self, Numbers};
+use duress_formats::{Account, Format, Imported, write};
+use duress_isolation::generate::{Options, generate};
+use duress_isolation::{History, Kind, Level, Levels, Limits, check_levels, operations, read_numbers};
+
+/// A history and what is asked of it.
+struct Case {
+    name: &'static str,
+    options: fn() -> Options,
+    asked: Option<Level>,
+}
+
+fn lists(transactions: u32, level: Level) -> Options {
+    Options { transactions, level, clients: 20, keys: 100, ..Options::default() }
+}
+
+/// One million operations: 200,000 transactions of 50 sessions on 10,000 keys.
+fn registers() -> Options {
+    Options {
+        kind: Kind::Register,
+        level: Level::StrictSerializable,
+        transactions: 200_000,
+        clients: 50,
+        keys: 10_000,
+        writes_per_key: 200,
+        steps: 9,
+        ..Options::default()
+    }
+}
+
+const CASES: &[Case] = &[
+    Case { name: "lists-1m-valid", options: || lists(1_000_000, Level::StrictSerializable), asked: None },
+    Case { name: "lists-1m-snapshots", options: || lists(1_000_000, Level::SnapshotIsolation), asked: None },
+    Case { name: "lists-1m-read-committed", options: || lists(1_000_000, Level::ReadCommitted), asked: None },
+    Case { name: "lists-4m-valid", options: || lists(4_000_000, Level::StrictSerializable), asked: None },
+    Case { name: "registers-read-committed", options: registers, asked: Some(Level::SessionMonotonicAtomicView) },
+    Case { name: "registers-read-atomic", options: registers, asked: Some(Level::SessionReadAtomic) },
+    Case { name: "registers-causal", options: registers, asked: Some(Level::Causal) },
+    Case {
+        name: "registers-10k-serializable",
+        options: || Options { transactions: 10_000, keys: 1_000, ..registers() },
+        asked: Some(Level::Serializable),
+    },
+    Case {
+        name: "registers-10k-snapshots",
+        options: || Options { transactions: 10_000, keys: 1_000, level: Level::SnapshotIsolation, ..registers() },
+        asked: Some(Level::SnapshotIsolation),
+    },
+];
+
+/// The most memory that this process has had so far, in MiB.
+fn peak() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let kib = line.and_then(|line| line.trim().trim_end_matches("kB").trim().parse::<u64>().ok());
+    kib.unwrap_or(0) / 1024
+}
+
+fn measure(case: &Case) {
+    let history: History = match generate(Seed(1), &(case.options)()) {
+        Ok(generated) => generated.history,
+        Err(error) => return println!("{}: {error}", case.name),
+    };
+    let before = peak();
+    let asked = case.asked.map_or(Levels::ALL, Levels::of);
+    let mut best = Duration::MAX;
+    let mut said = String::new();
+    for _ in 0..3 {
+        let start = Instant::now();
+        if let Some(level) = case.asked.filter(|level| Level::Causal.implied().has(*level))
+            && history.satisfies(level, None)
+        {
+            (best, said) = (best.min(start.elapsed()), format!("holds {level}"));
+            continue;
+        }
+        let report = check_levels(&history, asked, Limits::default(), false);
+        best = best.min(start.elapsed());
+        let names = |levels: Vec<Level>| levels.iter().map(|level| level.name()).collect::<Vec<_>>().join(", ");
+        said = format!("holds {}; violated {}", names(report.holds.strongest()), names(report.violated.weakest()));
+    }
+    println!(
+        "{:<28} {:>9} txns {:>10} ops {:>8.0} ms {:>5} MiB (history {before}) {said}",
+        case.name,
+        history.len(),
+        history.micro_operations(),
+        best.as_secs_f64() * 1e3,
+        peak(),
+    );
+}
+
+/// From the text of a history, in EDN, to the engine's numbers: one million transactions on lists.
+fn read() {
+    let generated = match generate(Seed(1), &lists(1_000_000, Level::StrictSerializable)) {
+        Ok(generated) => generated.history,
+        Err(error) => return println!("{READ}: {error}"),
+    };
+    let micro = generated.micro_operations();
+    let history = Imported {
+        format: Format::Edn,
+        conventions: Conventions::of(Format::Edn),
+        operations: operations(&generated),
+        nemesis: Vec::new(),
+        entries: 0,
+        independent: false,
+        events: Vec::new(),
+        truncated: false,
+        account: Account::default(),
+    };
+    let mut text = Vec::new();
+    if let Err(error) = write(&history, Format::Edn, &mut text) {
+        return println!("{READ}: {error}");
+    }
+    drop((generated, history));
+    let mut best = [Duration::from_secs(3600); 2];
+    for _ in 0..3 {
+        let start = Instant::now();
+        let Ok((Some(plain), _)) = plain::read(&text[..], &Default::default(), false) else {
+            return println!("{READ}: it is not plain");
+        };
+        let middle = Instant::now();
+        let Numbers::Transactions(numbers) = &plain.history else { return };
+        let done = read_numbers(numbers, Kind::ListAppend).is_ok();
+        let took = [middle - start, middle.elapsed()];
+        if done && took.iter().sum::<Duration>() < best.iter().sum() {
+            best = took;
+        }
+    }
+    let (seconds, size) = (best.iter().sum::<Duration>().as_secs_f64(), text.len() >> 20);
+    println!("{READ:<28} {size:>9} MiB  {micro:>10} ops  {best:.0?}: {:.1} M ops/s", micro as f64 / seconds / 1e6);
+}
+
+const READ: &str = "read-lists-1m";
+
+fn main() {
+    let asked: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with("--")).collect();
+    if let [only, one] = &asked[..]
+        && only == "only"
+    {
+        CASES.iter().filter(|case| case.name == one).for_each(measure);
+        if one == READ {
+            read();
+        }
+        return;
+    }
+    let Ok(itself) = std::env::current_exe() else { return };
+    let names = CASES.iter().map(|case| case.name).chain([READ]);
+    for name in names.filter(|name| asked.is_empty() || asked.iter().any(|part| name.contains(part))) {
+        if Command::new(&itself).args(["only", name]).status().is_err() {
+            println!("{name}: it can't be run");
+        }
+    }
+}

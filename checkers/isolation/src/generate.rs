@@ -1,0 +1,359 @@
+//! Labelled histories from a seed: clients of a simulated database that keeps a level and no more, with an
+//! anomaly planted where one is asked for.
+
+use duress_core::seed::Seed;
+
+use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
+use crate::level::Level;
+use crate::notation::{self, Names};
+use crate::planted::{PLANTED, Planted};
+
+/// What a generated history is like.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Options {
+    /// What transactions do.
+    pub kind: Kind,
+    /// What the database keeps: [`Level::StrictSerializable`], [`Level::SnapshotIsolation`] (with fresh
+    /// snapshots) or [`Level::ReadCommitted`].
+    pub level: Level,
+    /// How many transactions.
+    pub transactions: u32,
+    /// How many clients, each with one transaction in progress.
+    pub clients: u32,
+    /// How many keys are in use at a time.
+    pub keys: u32,
+    /// After how many writes a key is replaced by a new one.
+    pub writes_per_key: u32,
+    /// How many micro-operations a transaction has at most.
+    pub steps: u32,
+    /// The share of micro-operations that read.
+    pub reads: f64,
+    /// How unevenly keys are chosen: the exponent of Zipf's law, 0 for evenly.
+    pub skew: f64,
+    /// The share of transactions that are aborted for no reason.
+    pub aborted: f64,
+    /// The share of those whose end nobody learns. About half of them take effect.
+    pub indeterminate: f64,
+    /// Whether the database tells when it committed each.
+    pub commits: bool,
+    /// What is wrong with it: the name of one of [`PLANTED`].
+    pub anomaly: Option<String>,
+}
+
+impl Default for Options {
+    /// 1,000 strictly serializable transactions on lists, of 10 clients on 10 keys at a time.
+    fn default() -> Options {
+        Options {
+            kind: Kind::ListAppend,
+            level: Level::StrictSerializable,
+            transactions: 1_000,
+            clients: 10,
+            keys: 10,
+            writes_per_key: 32,
+            steps: 4,
+            reads: 0.5,
+            skew: 0.0,
+            aborted: 0.0,
+            indeterminate: 0.0,
+            commits: false,
+            anomaly: None,
+        }
+    }
+}
+
+/// The levels that the simulated database can keep.
+pub const LEVELS: [Level; 3] = [Level::StrictSerializable, Level::SnapshotIsolation, Level::ReadCommitted];
+
+/// How many writes a key may have at most: room is kept for all of them.
+const MOST_WRITES: u32 = 10_000;
+
+/// A transaction in progress.
+#[derive(Clone, Copy)]
+struct Open {
+    number: u32,
+    /// Where its steps are.
+    from: u32,
+    to: u32,
+    /// How many writes had been committed when it began.
+    snapshot: u32,
+}
+
+/// A key's committed versions.
+struct Key {
+    /// Where its elements are.
+    from: u32,
+    length: u32,
+    /// How many transactions have written it, or are about to.
+    planned: u32,
+}
+
+struct Database<'o> {
+    options: &'o Options,
+    seed: Seed,
+    builder: Builder,
+    keys: Vec<Key>,
+    /// The keys in use.
+    active: Vec<u32>,
+    /// The chances of the keys in use, summed up.
+    chances: Vec<f64>,
+    /// Per element: when it was committed.
+    committed: Vec<u32>,
+    commits: u32,
+    entries: u32,
+    sessions: u32,
+}
+
+/// A generated history.
+#[derive(Clone, Debug)]
+pub struct Generated {
+    /// The history.
+    pub history: History,
+    /// The first transaction of the planted anomaly, and the weakest level that it violates.
+    pub planted: Option<(u32, Level)>,
+}
+
+/// Generates a history: a function of the seed and the options. The error says what can't be had.
+pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
+    if !LEVELS.contains(&options.level) {
+        let names: Vec<&str> = LEVELS.iter().map(|level| level.name()).collect();
+        return Err(format!("databases can be simulated that keep {}", names.join(", ")));
+    }
+    let planted = match &options.anomaly {
+        None => None,
+        Some(name) => Some(find(name, options.kind)?),
+    };
+    if u64::from(options.transactions) * u64::from(options.steps) > u64::from(u32::MAX / 4) {
+        return Err("that is more than a thousand million micro-operations".into());
+    }
+    let slots = options.keys.max(1);
+    let mut sum = 0.0;
+    let chance = |slot: u32| {
+        sum += libm::pow(f64::from(slot) + 1.0, -options.skew);
+        sum
+    };
+    let mut database = Database {
+        options,
+        seed: seed.derive("transactions"),
+        builder: Builder::new(options.kind, true),
+        keys: Vec::new(),
+        active: Vec::new(),
+        chances: (0..slots).map(chance).collect(),
+        committed: Vec::new(),
+        commits: 0,
+        entries: 0,
+        sessions: options.clients.max(1),
+    };
+    for _ in 0..slots {
+        let key = database.key();
+        database.active.push(key);
+    }
+    let planted = database.run(planted);
+    let mut history = database.builder.finish().map_err(|reused| format!("{reused:?}"))?;
+    if options.kind == Kind::Register {
+        history.elements = Vec::new();
+    }
+    Ok(Generated { history, planted })
+}
+
+/// The anomalies that histories of a kind can show.
+pub fn anomalies(kind: Kind) -> impl Iterator<Item = &'static Planted> {
+    PLANTED.iter().filter(move |planted| kind == Kind::ListAppend || planted.violates.1.is_some())
+}
+
+/// The anomaly of a name, if histories of a kind can show it.
+fn find(name: &str, kind: Kind) -> Result<&'static Planted, String> {
+    anomalies(kind).find(|planted| planted.name == name).ok_or_else(|| {
+        let names: Vec<&str> = anomalies(kind).map(|planted| planted.name).collect();
+        format!("the anomalies are {}", names.join(", "))
+    })
+}
+
+impl Database<'_> {
+    fn decide(&self, what: u64, which: u32, step: u32) -> duress_core::seed::Decision {
+        self.seed.decide(&[what, which.into(), step.into()])
+    }
+
+    fn key(&mut self) -> u32 {
+        let from = self.builder.elements().len();
+        let most = self.options.writes_per_key.clamp(1, MOST_WRITES) as usize;
+        self.builder.elements().resize(from + most, NONE);
+        self.committed.resize(from + most, NONE);
+        self.keys.push(Key { from: from as u32, length: 0, planned: 0 });
+        self.builder.key()
+    }
+
+    fn run(&mut self, planted: Option<&Planted>) -> Option<(u32, Level)> {
+        let clients = self.options.clients.max(1);
+        let mut sessions: Vec<u32> = (0..clients).collect();
+        let mut open: Vec<Option<Open>> = vec![None; clients as usize];
+        // Those that are planted count, too.
+        let own = planted.and_then(|planted| notation::parse(planted.transactions).ok()).map_or(0, |own| own.len());
+        let mut left = self.options.transactions.saturating_sub(own as u32);
+        let mut busy = 0;
+        // In the middle third, where there is much around it.
+        let planted_at = left / 3 + self.decide(0, 0, 0).below(u64::from(left / 3 + 1)) as u32;
+        let (mut planted, mut place) = (planted, None);
+        let mut turn = 0;
+        while left > 0 || busy > 0 {
+            if left <= planted_at
+                && let Some(planted) = planted.take()
+            {
+                let registers = planted.violates.1.filter(|_| self.options.kind == Kind::Register);
+                place = Some((self.builder.len() as u32, registers.unwrap_or(planted.violates.0)));
+                self.plant(planted);
+            }
+            let client = self.decide(1, turn, 0).below(clients.into()) as usize;
+            turn += 1;
+            match open[client].take() {
+                Some(transaction) => {
+                    busy -= 1;
+                    if self.finish(transaction) {
+                        sessions[client] = self.sessions;
+                        self.sessions += 1;
+                    }
+                }
+                None if left > 0 => {
+                    left -= 1;
+                    busy += 1;
+                    open[client] = Some(self.begin(sessions[client]));
+                }
+                None => {}
+            }
+        }
+        place
+    }
+
+    fn begin(&mut self, session: u32) -> Open {
+        let number = self.builder.len() as u32;
+        let from = self.builder.steps().len() as u32;
+        let steps = 1 + self.decide(2, number, 0).below(self.options.steps.max(1).into()) as u32;
+        for step in 0..steps {
+            let point = self.decide(3, number, step).unit() * self.chances.last().copied().unwrap_or(1.0);
+            let slot = self.chances.partition_point(|sum| *sum <= point).min(self.active.len() - 1);
+            let key = self.active[slot];
+            if self.decide(4, number, step).chance(self.options.reads) {
+                self.builder.step(key, What::Unseen);
+                continue;
+            }
+            let version = self.builder.version(key);
+            self.builder.step(key, What::Write(version));
+            let planned = &mut self.keys[key as usize].planned;
+            *planned += 1;
+            if *planned >= self.options.writes_per_key.clamp(1, MOST_WRITES) {
+                self.active[slot] = self.key();
+            }
+        }
+        self.builder.end(Transaction { session, end: End::Unknown, invoked: self.entries, completed: NONE });
+        self.entries += 1;
+        let open = Open { number, from, to: from + steps, snapshot: self.commits };
+        if self.options.level == Level::ReadCommitted {
+            // What is read before the first write is read at once, the rest at the end.
+            for at in open.from..open.to {
+                match self.builder.steps()[at as usize].what {
+                    What::Unseen => self.read(open, at, self.commits),
+                    _ => break,
+                }
+            }
+        }
+        open
+    }
+
+    /// How many versions of a key were committed at a moment.
+    fn length(&self, key: u32, moment: u32) -> u32 {
+        let key = &self.keys[key as usize];
+        let times = &self.committed[key.from as usize..(key.from + key.length) as usize];
+        times.iter().rev().skip_while(|time| **time > moment).count() as u32
+    }
+
+    fn read(&mut self, open: Open, at: u32, moment: u32) {
+        let key = self.builder.steps()[at as usize].key;
+        let mut own = self.builder.steps()[open.from as usize..at as usize]
+            .iter()
+            .filter(|step| step.key == key && matches!(step.what, What::Write(_)));
+        let (own, last) = (own.clone().count() as u32, own.next_back().map(|step| step.what));
+        let (from, length) = (self.keys[key as usize].from, self.length(key, moment) + own);
+        let what = match (self.options.kind, last) {
+            (Kind::ListAppend, _) => What::List { from, length },
+            (Kind::Register, Some(What::Write(version))) => What::Read(version),
+            (Kind::Register, _) if length == 0 => What::Read(NONE),
+            (Kind::Register, _) => What::Read(self.builder.elements()[(from + length) as usize - 1]),
+        };
+        self.builder.steps()[at as usize].what = what;
+    }
+
+    /// Ends a transaction. Whether nobody learns how.
+    fn finish(&mut self, open: Open) -> bool {
+        let now = self.entries;
+        self.entries += 1;
+        let unknown = self.decide(5, open.number, 0).chance(self.options.indeterminate);
+        let writes: Vec<(u32, u32)> = self.builder.steps()[open.from as usize..open.to as usize]
+            .iter()
+            .filter_map(|step| match step.what {
+                What::Write(version) => Some((step.key, version)),
+                _ => None,
+            })
+            .collect();
+        let overtaken = self.options.level == Level::SnapshotIsolation
+            && writes.iter().any(|(key, _)| self.length(*key, open.snapshot) < self.keys[*key as usize].length);
+        let aborted = overtaken
+            || self.decide(6, open.number, 0).chance(self.options.aborted)
+            || (unknown && self.decide(7, open.number, 0).chance(0.5));
+        let end = match (unknown, aborted) {
+            (true, _) => End::Unknown,
+            (false, true) => End::Aborted,
+            (false, false) => End::Committed,
+        };
+        let moment = if self.options.level == Level::SnapshotIsolation { open.snapshot } else { self.commits };
+        for at in open.from..open.to {
+            let step = self.builder.steps()[at as usize];
+            match (end, step.what) {
+                (End::Committed, What::Unseen) => self.read(open, at, moment),
+                (End::Committed, _) | (_, What::Write(_)) => {}
+                _ => self.builder.steps()[at as usize].what = What::Unseen,
+            }
+        }
+        if !aborted {
+            self.commits += 1;
+            if self.options.commits {
+                self.builder.committed(open.number, self.commits.into());
+            }
+            for (key, version) in writes {
+                let key = &mut self.keys[key as usize];
+                let place = (key.from + key.length) as usize;
+                key.length += 1;
+                self.builder.elements()[place] = version;
+                self.committed[place] = self.commits;
+            }
+        }
+        let transaction = self.builder.transaction(open.number);
+        transaction.end = end;
+        transaction.completed = if end == End::Unknown { NONE } else { now };
+        unknown
+    }
+
+    /// Plants an anomaly: transactions of sessions of their own, on keys of their own.
+    fn plant(&mut self, planted: &Planted) {
+        let noted = notation::parse(planted.transactions).unwrap_or_default();
+        let mut names = Names::default();
+        let mut sessions: Vec<&str> = Vec::new();
+        let keys = self.builder.keys();
+        for noted in &noted {
+            names.steps(&mut self.builder, self.options.kind, noted);
+            let session = sessions.iter().position(|other| *other == noted.session).unwrap_or_else(|| {
+                sessions.push(&noted.session);
+                sessions.len() - 1
+            });
+            let completed = if noted.outcome == End::Unknown { NONE } else { self.entries + noted.end };
+            let session = self.sessions + session as u32;
+            let invoked = self.entries + noted.begin;
+            self.builder.end(Transaction { session, end: noted.outcome, invoked, completed });
+        }
+        self.sessions += sessions.len() as u32;
+        self.entries += noted.iter().map(|noted| noted.end + 1).max().unwrap_or(0);
+        // Nobody else uses these keys, but numbers go on.
+        for _ in keys..self.builder.keys() {
+            self.keys.push(Key { from: 0, length: 0, planned: 0 });
+        }
+        self.committed.resize(self.builder.elements().len(), NONE);
+    }
+}

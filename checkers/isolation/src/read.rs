@@ -1,0 +1,428 @@
+//! From operations, as every history has them, to the engine's numbers.
+//!
+//! Conventions are Elle's (Kingsbury and Alvaro, *Elle*, VLDB 2020, §3, and its histories): a
+//! transaction's value is a list of `[:append k v]`, `[:r k v]` and `[:w k v]`; a committed one's
+//! completion has what was read, and `nil` is the state before the first write. An operation of
+//! unknown outcome may have happened; nothing is known of its reads.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::hash::{BuildHasher, Hasher, RandomState};
+
+use duress_core::history::{Function, Operation, Outcome, Value, transactions};
+
+use crate::history::{Builder, End, History, Kind, NONE, Reused, Transaction, What};
+
+/// An operation that isn't a transaction of this kind, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfit {
+    /// Its place among the operations.
+    pub operation: usize,
+    /// What is wrong with it, as the end of "… has no meaning: ".
+    pub why: String,
+}
+
+/// A history in numbers, and what the numbers stand for.
+#[derive(Clone, Debug)]
+pub struct Read<'h> {
+    /// The history. Its transactions are the operations, in their order.
+    pub history: History,
+    pub(crate) names: Names<'h>,
+    /// Whether registers stand for elements of sets: their keys are `[element set]`.
+    pub(crate) sets: bool,
+    /// Set while a value has several writes, or a write restores the initial value: the versions that equal the initial
+    /// value of their key.
+    pub(crate) repeats: Option<Vec<u32>>,
+    skipped: Vec<usize>,
+}
+
+/// What the numbers of keys and versions stand for.
+#[derive(Clone, Debug)]
+pub(crate) enum Names<'h> {
+    /// These values; before a key that of the object, in histories of several.
+    Values { keys: Vec<(Option<&'h Value>, &'h Value)>, values: Vec<&'h Value> },
+    /// Other numbers.
+    Numbers { keys: &'h [u32], values: Vec<u32> },
+}
+
+impl Names<'_> {
+    /// Names a new version, which has the same value as `version`.
+    pub(crate) fn repeat(&mut self, version: u32) {
+        match self {
+            Names::Values { values, .. } => values.push(values[version as usize]),
+            Names::Numbers { values, .. } => values.push(values[version as usize]),
+        }
+    }
+}
+
+impl<'h> Read<'h> {
+    pub(crate) fn new(history: History, names: Names<'h>) -> Read<'h> {
+        Read { history, names, sets: false, repeats: None, skipped: Vec::new() }
+    }
+
+    /// Whether a key is given the same value twice, or its initial value.
+    pub fn has_repeats(&self) -> bool {
+        self.repeats.is_some()
+    }
+
+    /// The operations that are not transactions and carry no data, such as an `:init`. They count as aborted.
+    pub fn skipped(&self) -> &[usize] {
+        &self.skipped
+    }
+
+    /// The same of what [`sets`](crate::sets) has told as registers.
+    pub fn of_sets(self) -> Self {
+        Read { sets: true, ..self }
+    }
+
+    /// A key, and before it that of its object, in histories of several.
+    pub(crate) fn key(&self, key: u32) -> (Option<Cow<'_, Value>>, Cow<'_, Value>) {
+        match &self.names {
+            Names::Values { keys, .. } => {
+                let (object, key) = keys[key as usize];
+                (object.map(Cow::Borrowed), Cow::Borrowed(key))
+            }
+            Names::Numbers { keys, .. } => (None, Cow::Owned(transactions::value(keys[key as usize]))),
+        }
+    }
+
+    /// The value of a version.
+    pub(crate) fn value(&self, version: u32) -> Cow<'_, Value> {
+        match &self.names {
+            Names::Values { values, .. } => Cow::Borrowed(values[version as usize]),
+            Names::Numbers { values, .. } => Cow::Owned(transactions::value(values[version as usize])),
+        }
+    }
+}
+
+/// Hashes numbers by one multiplication with a secret of this process, so that no file can be made
+/// to collide.
+#[derive(Clone)]
+pub(crate) struct Secret(u64);
+
+impl Secret {
+    pub(crate) fn new() -> Secret {
+        Secret(RandomState::new().hash_one(0) | 1)
+    }
+}
+
+pub(crate) struct Mixed(u64);
+
+impl BuildHasher for Secret {
+    type Hasher = Mixed;
+
+    fn build_hasher(&self) -> Mixed {
+        Mixed(self.0)
+    }
+}
+
+impl Hasher for Mixed {
+    fn write(&mut self, bytes: &[u8]) {
+        for chunk in bytes.chunks(8) {
+            let mut word = [0; 8];
+            word[..chunk.len()].copy_from_slice(chunk);
+            self.write_u64(u64::from_le_bytes(word));
+        }
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.write_u64(number.into());
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        let product = u128::from(self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+        self.0 = (product as u64) ^ ((product >> 64) as u64);
+    }
+
+    fn write_i64(&mut self, number: i64) {
+        self.write_u64(number as u64);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+/// Numbers for values of keys: whole numbers, which nearly all are, and others.
+struct Numbers<'h> {
+    whole: HashMap<(u32, i64), u32, Secret>,
+    others: HashMap<(u32, &'h Value), u32>,
+}
+
+impl<'h> Numbers<'h> {
+    fn new() -> Numbers<'h> {
+        Numbers { whole: HashMap::with_hasher(Secret::new()), others: HashMap::new() }
+    }
+
+    #[inline]
+    fn of(&mut self, of: u32, value: &'h Value, new: impl FnOnce() -> u32) -> u32 {
+        match value {
+            Value::Int(number) => *self.whole.entry((of, *number)).or_insert_with(new),
+            other => *self.others.entry((of, other)).or_insert_with(new),
+        }
+    }
+}
+
+/// The initial value of a register, by object and key; `None` is `nil`.
+type Initial<'a> = dyn Fn(Option<&Value>, &Value) -> Option<Value> + 'a;
+
+/// The verb, key and value of a micro-operation. `[:r k]` is short for `[:r k nil]`.
+pub(crate) fn parts(micro: &Value) -> Option<(&str, &Value, &Value)> {
+    static NIL: Value = Value::Nil;
+    match micro.as_sequence()? {
+        [Value::Keyword(what) | Value::Text(what), key, value] => Some((what, key, value)),
+        [Value::Keyword(what) | Value::Text(what), key] if what == "r" || what == "read" => Some((what, key, &NIL)),
+        _ => None,
+    }
+}
+
+/// Whether an operation is no transaction and neither writes nor returns data, such as an `:init`.
+pub(crate) fn is_bystander(operation: &Operation) -> bool {
+    let is_status = |result: &Value| matches!(result, Value::Nil | Value::Bool(_) | Value::Keyword(_) | Value::Text(_));
+    let function = &operation.op.f;
+    *function != Function::Txn
+        && !function.reads()
+        && !matches!(function, Function::Write | Function::Put)
+        && function.name() != "delete"
+        && operation.op.value.is_nil()
+        && operation.result.as_ref().is_none_or(is_status)
+}
+
+struct Reader<'h, 'a> {
+    initial: &'a Initial<'a>,
+    /// The initial value of each key.
+    initials: Vec<Value>,
+    /// Written versions that equal the initial value of their key.
+    restoring: Vec<u32>,
+    builder: Builder,
+    kind: Kind,
+    objects: Numbers<'h>,
+    known_keys: Numbers<'h>,
+    versions: Numbers<'h>,
+    keys: Vec<(Option<&'h Value>, &'h Value)>,
+    values: Vec<&'h Value>,
+    /// The longest list that was read of each key, as a range of the elements: others are mostly a part
+    /// of it and needn't be looked up or stored again.
+    longest: Vec<(u32, u32)>,
+}
+
+/// What stands in a micro-operation.
+enum Micro<'h> {
+    Read(&'h Value, &'h Value),
+    Write(&'h Value, &'h Value),
+}
+
+impl<'h> Reader<'h, '_> {
+    fn key(&mut self, object: Option<&'h Value>, key: &'h Value) -> u32 {
+        let object_number = match object {
+            None => 0,
+            Some(value) => {
+                let next = self.objects.whole.len() + self.objects.others.len() + 1;
+                self.objects.of(0, value, || next as u32)
+            }
+        };
+        let (builder, keys, longest) = (&mut self.builder, &mut self.keys, &mut self.longest);
+        self.known_keys.of(object_number, key, || {
+            keys.push((object, key));
+            longest.push((0, 0));
+            self.initials.push((self.initial)(object, key).unwrap_or(Value::Nil));
+            builder.key()
+        })
+    }
+
+    #[inline]
+    fn version(&mut self, key: u32, value: &'h Value) -> u32 {
+        let (builder, values) = (&mut self.builder, &mut self.values);
+        self.versions.of(key, value, || {
+            values.push(value);
+            builder.version(key)
+        })
+    }
+
+    fn micro(&self, micro: &'h Value) -> Result<Micro<'h>, String> {
+        if let Some((what, key, value)) = parts(micro) {
+            match (what, self.kind) {
+                ("r" | "read", _) => return Ok(Micro::Read(key, value)),
+                ("append", Kind::ListAppend) | ("w" | "write", Kind::Register) => return Ok(Micro::Write(key, value)),
+                _ => {}
+            }
+        }
+        let known = match self.kind {
+            Kind::ListAppend => "[:r key [values]] nor [:append key value]",
+            Kind::Register => "[:r key value] nor [:w key value]",
+        };
+        Err(format!("{} is neither {known}", short(micro)))
+    }
+
+    fn list(&mut self, key: u32, list: &'h Value) -> Result<(), String> {
+        let items = match list {
+            Value::Nil => &[],
+            list => list.as_sequence().ok_or_else(|| format!("it read {}, which is no list", short(list)))?,
+        };
+        let (from, length) = self.longest[key as usize];
+        let same = |values: &[&Value], elements: &[u32]| {
+            items.iter().zip(elements).take_while(|(item, element)| **item == *values[**element as usize]).count()
+        };
+        let known = &self.builder.elements()[from as usize..(from + length) as usize];
+        let shared = same(&self.values, known);
+        if shared == items.len() {
+            self.builder.step(key, What::List { from, length: shared as u32 });
+            return Ok(());
+        }
+        let place = self.builder.elements().len();
+        if place + items.len() >= NONE as usize {
+            return Err("more than four thousand million elements were read".into());
+        }
+        // A list that goes on where the longest one ended may grow in its place.
+        let start = match shared == length as usize && (from + length) as usize == place {
+            true => from as usize,
+            false => {
+                self.builder.elements().extend_from_within(from as usize..from as usize + shared);
+                place
+            }
+        };
+        for item in &items[shared..] {
+            let version = self.version(key, item);
+            self.builder.elements().push(version);
+        }
+        if items.len() > length as usize {
+            self.longest[key as usize] = (start as u32, items.len() as u32);
+        }
+        self.builder.step(key, What::List { from: start as u32, length: items.len() as u32 });
+        Ok(())
+    }
+
+    fn operation(&mut self, operation: &'h Operation) -> Result<(), String> {
+        let asked = operation.op.value.as_sequence();
+        let told = match (operation.outcome, &operation.result) {
+            // Of a committed one without a result what was asked says it all, if it read nothing.
+            (Outcome::Ok, Some(result)) if *result != Value::Nil => {
+                let told = result.as_sequence().ok_or("its result is no list of micro-operations")?;
+                if asked.is_some_and(|asked| !asked.is_empty() && asked.len() != told.len()) {
+                    return Err("its result has another number of micro-operations than it was asked for".into());
+                }
+                told
+            }
+            _ => asked.ok_or("its value is no list of micro-operations")?,
+        };
+        let committed = operation.outcome == Outcome::Ok;
+        let silent = committed && operation.result.as_ref().is_none_or(Value::is_nil);
+        for micro in told {
+            match self.micro(micro)? {
+                Micro::Write(key, value) => {
+                    let key = self.key(operation.op.key.as_ref(), key);
+                    let version = self.version(key, value);
+                    if self.kind == Kind::Register && *value == self.initials[key as usize] {
+                        self.restoring.push(version);
+                    }
+                    self.builder.step(key, What::Write(version));
+                }
+                Micro::Read(_, Value::Nil) if silent => {
+                    return Err("it was committed, but not said what it read".into());
+                }
+                Micro::Read(key, value) => {
+                    let key = self.key(operation.op.key.as_ref(), key);
+                    match (committed, self.kind, value) {
+                        (false, ..) => self.builder.step(key, What::Unseen),
+                        (true, Kind::ListAppend, list) => self.list(key, list)?,
+                        (true, Kind::Register, value) if *value == self.initials[key as usize] => {
+                            self.builder.step(key, What::Read(NONE));
+                        }
+                        (true, Kind::Register, value) => {
+                            let version = self.version(key, value);
+                            self.builder.step(key, What::Read(version));
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads operations as transactions. `timed`: whether their moments tell the order of real time.
+/// O(micro-operations and elements read).
+pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<Read<'h>, Unfit> {
+    let (read, reused) = number(operations, kind, timed, &|_, _| None)?;
+    if let Some(version) = read.repeats.as_ref().and_then(|restoring| restoring.first()) {
+        let why = "it writes nil, which is what a register holds before the first write".into();
+        return Err(Unfit { operation: read.history.writer[*version as usize] as usize, why });
+    }
+    let Some(Reused { version, first, again }) = reused else { return Ok(read) };
+    let (value, line) = (short(&read.value(version)), operations[first as usize].invoked.line);
+    let why = format!("it writes {value} to a key that the transaction of line {line} already wrote it to");
+    Err(Unfit { operation: again as usize, why })
+}
+
+/// [`read()`] for histories that may write a value to a key more than once, which only [`decide`](crate::decide()) can
+/// check. `initial` gives the initial value of a register by object and key; `None` is `nil`.
+pub fn read_any<'h>(
+    operations: &'h [Operation],
+    kind: Kind,
+    timed: bool,
+    initial: &Initial<'_>,
+) -> Result<Read<'h>, Unfit> {
+    number(operations, kind, timed, initial).map(|(read, _)| read)
+}
+
+fn number<'h>(
+    operations: &'h [Operation],
+    kind: Kind,
+    timed: bool,
+    initial: &Initial<'_>,
+) -> Result<(Read<'h>, Option<Reused>), Unfit> {
+    let mut skipped = Vec::new();
+    let mut reader = Reader {
+        initial,
+        initials: Vec::new(),
+        restoring: Vec::new(),
+        builder: Builder::new(kind, timed),
+        kind,
+        objects: Numbers::new(),
+        known_keys: Numbers::new(),
+        versions: Numbers::new(),
+        keys: Vec::new(),
+        values: Vec::new(),
+        longest: Vec::new(),
+    };
+    let mut sessions: HashMap<u64, u32> = HashMap::new();
+    for (at, operation) in operations.iter().enumerate() {
+        let unfit = |why: String| Unfit { operation: at, why };
+        let is_skipped = is_bystander(operation);
+        if is_skipped {
+            skipped.push(at);
+        } else {
+            reader.operation(operation).map_err(unfit)?;
+        }
+        let next = sessions.len() as u32;
+        let session = *sessions.entry(operation.process.0).or_insert(next);
+        let moment = |index: u64| u32::try_from(index).ok().filter(|index| *index != NONE);
+        let too_long = || unfit("the history has more than four thousand million entries".into());
+        let invoked = moment(operation.invoked.index).ok_or_else(too_long)?;
+        let (end, completed) = match (operation.outcome, operation.completed) {
+            _ if is_skipped => (End::Aborted, NONE),
+            (Outcome::Ok, Some(end)) => (End::Committed, moment(end.index).ok_or_else(too_long)?),
+            (Outcome::Ok, None) => (End::Committed, NONE),
+            (Outcome::Fail, _) => (End::Aborted, NONE),
+            (Outcome::Info, _) => (End::Unknown, NONE),
+        };
+        if let Some(committed) = operation.committed {
+            reader.builder.committed(at as u32, committed);
+        }
+        reader.builder.end(Transaction { session, end, invoked, completed });
+    }
+    let Reader { builder, keys, values, restoring, .. } = reader;
+    let (history, reused) = builder.finish_with_repeats();
+    let repeats = (reused.is_some() || !restoring.is_empty()).then_some(restoring);
+    Ok((Read { repeats, skipped, ..Read::new(history, Names::Values { keys, values }) }, reused))
+}
+
+/// A value, cut to what fits a sentence.
+pub(crate) fn short(value: &Value) -> String {
+    const LONGEST: usize = 60;
+    let text = value.to_string();
+    match text.char_indices().nth(LONGEST) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}

@@ -1,0 +1,191 @@
+//! Every history up to a size, not only those that chance finds.
+//!
+//! `DURESS_EXHAUSTIVE=3x2x2` takes all of up to 3 transactions with up to 2 steps each on 2 keys.
+
+use duress_isolation::notation::{Note, Noted, history};
+use duress_isolation::{End, History, Kind, Levels};
+
+use crate::random::text;
+
+/// No history has more transactions, steps of one, and keys than this.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Size {
+    pub(crate) transactions: usize,
+    pub(crate) steps: usize,
+    pub(crate) keys: usize,
+}
+
+/// What a transaction does, before anybody knows what it reads: whether each step writes, and which key.
+type Shape = Vec<(bool, usize)>;
+
+/// How long transactions take, and whose they are: session, begin and end of each.
+type Times = Vec<(usize, u32, u32)>;
+
+/// The sizes that are asked for, or these.
+pub(crate) fn sizes(usual: &[Size]) -> Vec<Size> {
+    let Ok(asked) = std::env::var("DURESS_EXHAUSTIVE") else { return usual.to_vec() };
+    let size = |text: &str| {
+        let numbers: Vec<usize> = text.split('x').filter_map(|number| number.trim().parse().ok()).collect();
+        let [transactions, steps, keys] = numbers[..] else { panic!("DURESS_EXHAUSTIVE is like 3x2x2, not {text}") };
+        Size { transactions, steps, keys }
+    };
+    asked.split(',').map(size).collect()
+}
+
+fn shapes(size: Size) -> Vec<Shape> {
+    let one = |shape: &Shape| {
+        let shape = shape.clone();
+        let step = move |kind: usize| [shape.clone(), vec![(kind.is_multiple_of(2), kind / 2)]].concat();
+        (0..size.keys * 2).map(step).collect::<Vec<Shape>>()
+    };
+    let mut all = Vec::new();
+    let mut longest: Vec<Shape> = vec![Vec::new()];
+    for _ in 0..size.steps {
+        longest = longest.iter().flat_map(one).collect();
+        all.extend(longest.iter().cloned());
+    }
+    all
+}
+
+/// All at once; one after the other, of different sessions and of one; the first two of a session and the rest
+/// beside them.
+fn times(transactions: usize) -> Vec<Times> {
+    let count = transactions as u32;
+    let all = 0..transactions;
+    let mut times = vec![all.clone().map(|at| (at, at as u32, count + at as u32)).collect()];
+    if transactions > 1 {
+        times.push(all.clone().map(|at| (at, at as u32 * 2, at as u32 * 2 + 1)).collect());
+        times.push(all.clone().map(|at| (0, at as u32 * 2, at as u32 * 2 + 1)).collect());
+    }
+    if transactions > 2 {
+        let beside = |at: usize| (at, at as u32, count * 2 + at as u32);
+        let pair = [(0, 0, count), (0, count + 1, count * 2)];
+        times.push(all.map(|at| pair.get(at).copied().unwrap_or_else(|| beside(at))).collect());
+    }
+    times
+}
+
+/// Counts up numbers of which each is below its own bound; `false` once all were there.
+fn count_up(numbers: &mut [usize], bounds: &[usize]) -> bool {
+    for (number, bound) in numbers.iter_mut().zip(bounds) {
+        *number += 1;
+        if *number < *bound {
+            return true;
+        }
+        *number = 0;
+    }
+    false
+}
+
+fn orders(values: &[i64]) -> Vec<Vec<i64>> {
+    if values.is_empty() {
+        return vec![Vec::new()];
+    }
+    let first = |at: usize| {
+        let rest: Vec<i64> = values.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, v)| *v).collect();
+        orders(&rest).into_iter().map(move |rest| [vec![values[at]], rest].concat()).collect::<Vec<_>>()
+    };
+    (0..values.len()).flat_map(first).collect()
+}
+
+/// Tells each history of some shapes: every order of each key's writes, everything that reads may find.
+fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut(&[Vec<Note>])) {
+    let names = ["x", "y", "z"];
+    // What is written to each key: the number of its step.
+    let mut written: Vec<Vec<i64>> = vec![Vec::new(); keys];
+    let (mut number, mut reads) = (0, Vec::new());
+    for (writes, key) in shapes.iter().copied().flatten() {
+        match writes {
+            true => written[*key].push(number),
+            false => reads.push(*key),
+        }
+        number += 1;
+    }
+    // Registers tell no order.
+    let each = |values: &Vec<i64>| if kind == Kind::ListAppend { orders(values) } else { vec![values.clone()] };
+    let known: Vec<Vec<Vec<i64>>> = written.iter().map(each).collect();
+    let (bounds, found): (Vec<usize>, Vec<usize>) =
+        (known.iter().map(Vec::len).collect(), reads.iter().map(|key| written[*key].len() + 1).collect());
+    let mut chosen = vec![0; keys];
+    loop {
+        let mut lengths = vec![0; reads.len()];
+        loop {
+            let order = |key: usize| &known[key][chosen[key]];
+            // What nobody read has no order of its own.
+            let unread = |key: usize| {
+                let longest = reads.iter().zip(&lengths).filter(|(read, _)| **read == key).map(|(_, length)| *length);
+                &order(key)[longest.max().unwrap_or(0)..]
+            };
+            if kind == Kind::Register || (0..keys).all(|key| unread(key).is_sorted()) {
+                let (mut number, mut read) = (0, 0);
+                let mut step = |(writes, key): &(bool, usize)| {
+                    number += 1;
+                    if *writes {
+                        return Note::Write(names[*key].into(), number - 1);
+                    }
+                    read += 1;
+                    Note::Read(names[*key].into(), order(*key)[..lengths[read - 1]].to_vec())
+                };
+                let steps: Vec<Vec<Note>> = shapes.iter().map(|shape| shape.iter().map(&mut step).collect()).collect();
+                tell(&steps);
+            }
+            if !count_up(&mut lengths, &found) {
+                break;
+            }
+        }
+        if !count_up(&mut chosen, &bounds) {
+            return;
+        }
+    }
+}
+
+/// Compares what the engine says of every history up to a size with what is so. How many there were.
+pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result<Levels, String>) -> usize {
+    let shapes = shapes(size);
+    let mut tried = 0;
+    for transactions in 1..=size.transactions {
+        let bounds = vec![shapes.len(); transactions];
+        let mut chosen = vec![0; transactions];
+        loop {
+            let some: Vec<&Shape> = chosen.iter().map(|at| &shapes[*at]).collect();
+            // Other names for the keys make no other history.
+            let mut keys = some.iter().copied().flatten().map(|(_, key)| *key);
+            let (mut next, mut plain) = (0, true);
+            while let Some(key) = keys.next().filter(|_| plain) {
+                plain = key <= next;
+                next = next.max(key + 1);
+            }
+            if plain {
+                for (circumstance, times) in times(transactions).into_iter().enumerate() {
+                    // Nor does it matter who is who among those that run at once.
+                    if circumstance == 0 && !chosen.is_sorted() {
+                        continue;
+                    }
+                    each_outcome(kind, &some, size.keys, &mut |steps| {
+                        let noted: Vec<Noted> = steps
+                            .iter()
+                            .zip(&times)
+                            .map(|(steps, (session, begin, end))| Noted {
+                                session: format!("s{session}"),
+                                begin: *begin,
+                                end: *end,
+                                outcome: End::Committed,
+                                steps: steps.clone(),
+                            })
+                            .collect();
+                        let history = history(kind, &noted).expect("each value is written once");
+                        tried += 1;
+                        match agree(&history) {
+                            Ok(open) => assert!(open.is_empty(), "{open:?} are left open:\n{}", text(&noted)),
+                            Err(error) => panic!("{error}\n{}", text(&noted)),
+                        }
+                    });
+                }
+            }
+            if !count_up(&mut chosen, &bounds) {
+                break;
+            }
+        }
+    }
+    tried
+}

@@ -1,0 +1,131 @@
+//! Small histories at random: mostly what a database might show, now and then what none should.
+
+use std::collections::BTreeMap;
+
+use duress_core::seed::Seed;
+use duress_isolation::notation::{Note, Noted, history};
+use duress_isolation::{End, History, Kind, Levels};
+
+/// How many histories are compared; `DURESS_HISTORIES` says otherwise.
+fn count() -> u64 {
+    std::env::var("DURESS_HISTORIES").ok().and_then(|count| count.parse().ok()).unwrap_or(20_000)
+}
+
+/// A history as text, as [`duress_isolation::notation`] reads it.
+pub(crate) fn text(noted: &[Noted]) -> String {
+    let step = |step: &Note| match step {
+        Note::Write(key, value) => format!("{key}+{value}"),
+        Note::Read(key, values) => {
+            let values: Vec<String> = values.iter().map(i64::to_string).collect();
+            format!("{key}=[{}]", values.join(" "))
+        }
+    };
+    let line = |noted: &Noted| {
+        let end = match noted.outcome {
+            End::Committed => "",
+            End::Aborted => "!",
+            End::Unknown => "?",
+        };
+        let steps: Vec<String> = noted.steps.iter().map(step).collect();
+        format!("{} {}-{}{end}: {}\n", noted.session, noted.begin, noted.end, steps.join(" "))
+    };
+    noted.iter().map(line).collect()
+}
+
+pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
+    let mut draws = 0;
+    let mut below = |bound: u64| {
+        draws += 1;
+        seed.decide(&[draws]).below(bound)
+    };
+    let (transactions, keys, most) = (2 + below(4), 1 + below(3), 1 + below(4));
+    let names = ["x", "y", "z"];
+    let sessions = 1 + below(transactions);
+    let odd = below(8) == 0;
+    let mut all: Vec<Noted> = Vec::new();
+    // key → values in some order
+    let mut orders: Vec<Vec<i64>> = vec![Vec::new(); 3];
+    let mut free = vec![0u32; sessions as usize];
+    for number in 0..transactions {
+        let session = below(sessions) as usize;
+        let begin = free[session] + below(3) as u32 * 2;
+        let end = begin + 1 + below(4) as u32 * 2;
+        free[session] = end + 1;
+        let outcome = match below(if odd { 6 } else { 40 }) {
+            0 => End::Aborted,
+            1 => End::Unknown,
+            _ => End::Committed,
+        };
+        let mut steps = Vec::new();
+        for at in 0..1 + below(most) {
+            let key = below(keys) as usize;
+            if below(2) == 0 {
+                let value = (number * 10 + at) as i64;
+                let last = orders[key].len();
+                let back = if below(4) == 0 { below(3) as usize } else { 0 };
+                orders[key].insert(last.saturating_sub(back), value);
+                steps.push(Note::Write(names[key].into(), value));
+            } else {
+                steps.push(Note::Read(names[key].into(), Vec::new()));
+            }
+        }
+        all.push(Noted { session: format!("s{session}"), begin, end, outcome, steps });
+    }
+    // Moments are different from each other: who begins at another's end begins after it.
+    let wrong = below(60) == 0;
+    for (at, noted) in all.iter_mut().enumerate() {
+        noted.begin = noted.begin * 16 + at as u32 * 2;
+        noted.end = noted.end * 16 + at as u32 * 2 + 1;
+        let mut own: Vec<(String, i64)> = Vec::new();
+        for step in &mut noted.steps {
+            match step {
+                Note::Write(key, value) => own.push((key.clone(), *value)),
+                Note::Read(key, values) => {
+                    let order = &orders[names.iter().position(|name| name == key).unwrap()];
+                    let last = own.iter().rev().find(|(other, _)| other == key).map(|(_, value)| *value);
+                    let length = match last {
+                        Some(last) if below(30) != 0 => order.iter().position(|value| *value == last).unwrap() + 1,
+                        _ => below(order.len() as u64 + 1) as usize,
+                    };
+                    *values = order[..length].to_vec();
+                    if wrong && !values.is_empty() {
+                        let place = below(values.len() as u64) as usize;
+                        match below(3) {
+                            0 => values.swap(0, place),
+                            1 => values[place] = 99,
+                            _ => drop(values.remove(place)),
+                        }
+                    }
+                }
+            }
+        }
+    }
+    all.sort_by_key(|noted| noted.begin);
+    all
+}
+
+/// Compares what the engine says of many histories with what is so.
+pub(crate) fn compare(kind: Kind, agree: impl Fn(&History) -> Result<Levels, String>) {
+    let (mut tried, mut open) = (0, 0);
+    // One history for each kind of disagreement, the shortest.
+    let mut wrong: BTreeMap<String, String> = BTreeMap::new();
+    for number in 0..count() {
+        let noted = noted(Seed(number));
+        let Ok(history) = history(kind, &noted) else { continue };
+        tried += 1;
+        match agree(&history) {
+            Ok(left) => open += usize::from(!left.is_empty()),
+            Err(error) => {
+                let what: String = error.chars().take(60).collect();
+                let told = format!("history {number}: {error}\n{}", text(&noted));
+                let known = wrong.entry(what).or_insert_with(|| told.clone());
+                if told.len() < known.len() {
+                    *known = told;
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.into_values().take(12).collect::<Vec<_>>().join("\n"));
+    assert!(tried * 10 > count() * 9, "only {tried} histories were fit");
+    assert!(open * 1000 <= tried as usize, "of {open} of {tried} histories some levels were left open");
+}

@@ -1,0 +1,123 @@
+//! `duress convert`: a history from one format into another, with an account of what that loses.
+
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_formats::{Format, Loss, losses, write};
+use serde_json::json;
+
+use crate::check::input::{Input, Named, Reading};
+use crate::exit::Failure;
+use crate::out;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress convert store/latest/history.edn h.json        the format is told by the name's ending
+  duress convert jepsen.log h.edn --lossy               leave out what EDN's conventions can't say
+  duress convert run/history.jsonl - --to edn           one of Duress's own runs, to standard output
+  duress convert txns.edn h.txt --to plume --lossy      transactions for Plume and PolySI, without times
+
+What the other format can't say is listed. If a verdict might change by it, nothing is written
+unless --lossy is given.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ConvertArgs {
+    /// A history, a run directory, a Jepsen store directory, or - for standard input
+    #[arg(value_name = "IN")]
+    from: PathBuf,
+    /// The file to be written, or - for standard output
+    #[arg(value_name = "OUT")]
+    out: PathBuf,
+    /// The format to be written: jsonl, json, edn, jepsen-log, history-text or porcupine; of transactions
+    /// on registers also plume, sessions (AWDIT's) or dbcop [default: by OUT's ending]
+    #[arg(long, value_name = "FORMAT", value_parser = crate::check::input::format)]
+    to: Option<Named<Option<Format>>>,
+    #[command(flatten)]
+    reading: Reading,
+    /// Write even if a verdict on the result may differ
+    #[arg(long)]
+    lossy: bool,
+    /// Say what was written as JSON, instead of what was lost in words
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
+    out::apart(args.json, &args.out)?;
+    let to = match args.to {
+        Some(Named(Some(format))) => format,
+        Some(Named(None)) | None => by_name(&args.out)?,
+    };
+    if !to.can_be_written() {
+        return Err(Failure::Usage(format!("{} is only read; json says everything", to.name())));
+    }
+    let read = Input::find(&args.from)?.read(&args.reading)?;
+    let lost = losses(&read.history, to);
+    let grave: Vec<&Loss> = lost.iter().filter(|loss| loss.grave).collect();
+    for loss in lost.iter().filter(|_| !args.json) {
+        eprintln!("duress: {} can't say {}: {}{}", to.name(), loss.what, loss.count, line(loss));
+    }
+    if !grave.is_empty() && !args.lossy {
+        return Err(Failure::Usage(format!(
+            "nothing was written: a verdict on it might differ from one on {}; --lossy writes it all the same",
+            read.name
+        )));
+    }
+    let failed = |e| Failure::infrastructure(&format!("can't write {}", args.out.display()), e);
+    let mut file = open(&args.out)?;
+    write(&read.history, to, &mut file).map_err(failed)?;
+    file.flush().map_err(failed)?;
+    if args.json {
+        let operations = read.history.operations.len();
+        let written = json!({ "file": args.out.to_string_lossy(), "format": to.name(), "operations": operations, "lost": out::lost(&lost) });
+        out::json("convert", None, written);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn line(loss: &Loss) -> String {
+    match loss.line {
+        0 => String::new(),
+        line => format!(", the first at line {line}"),
+    }
+}
+
+/// Opens a file to be written, or standard output.
+pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
+    if path == Path::new("-") {
+        return Ok(Box::new(BufWriter::with_capacity(1 << 16, Said)));
+    }
+    let file =
+        File::create(path).map_err(|e| Failure::infrastructure(&format!("can't write {}", path.display()), e))?;
+    Ok(Box::new(BufWriter::with_capacity(1 << 20, file)))
+}
+
+/// Standard output, as everything else is said there: whoever reads may have had enough.
+struct Said;
+
+impl Write for Said {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        out::write(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+/// The format that a name's ending means.
+pub(crate) fn by_name(path: &Path) -> Result<Format, Failure> {
+    let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
+    match ending {
+        "edn" => Ok(Format::Edn),
+        "json" => Ok(Format::Json),
+        "jsonl" => Ok(Format::JsonLines),
+        "log" => Ok(Format::JepsenLog),
+        "txt" => Ok(Format::HistoryText),
+        _ => Err(Failure::Usage(format!("{} doesn't tell its format by its ending; --to does", path.display()))),
+    }
+}

@@ -1,0 +1,228 @@
+//! `duress generate`: labelled histories from a seed.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_checkers::generate::{self, Label, Request};
+use duress_checkers::transactions::Level;
+use duress_core::history::{Conventions, Moment, Value};
+use duress_core::history::{Event, EventKind};
+use duress_core::seed::Seed;
+use duress_formats::{Format, Imported, NemesisEntry, write};
+use serde_json::json;
+
+use crate::check::input::{Named, format};
+use crate::check::level;
+use crate::check::stated::MODEL_ENTRY;
+use crate::exit::Failure;
+use crate::{convert, out};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress generate --model cas-register --ops 1000 --values 5 -o h.edn
+  duress generate --model queue --anomaly duplicate --seed 7 --format json | duress check -
+  duress generate --model kv --keys 10 --clients 50 --indeterminate 1% --format porcupine
+  duress generate --model list-append --level snapshot-isolation --ops 10000 -o txns.edn
+  duress generate --model rw-register --anomaly write-skew | duress check -
+  duress generate --list-anomalies
+
+A history is a function of the seed and the options. It is valid by construction, or has the anomaly
+that was asked for; the label on standard error says what a checker must find. The file names its
+model, so `duress check` needs no --model.";
+
+#[derive(Debug, Args)]
+pub(crate) struct GenerateArgs {
+    /// Whose operations they are
+    #[arg(long, value_name = "MODEL", default_value = "cas-register")]
+    model: String,
+    /// How many operations
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000_000))]
+    ops: u32,
+    /// How many clients
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    clients: u32,
+    /// How many keys [default: 1; of transactions 10, which are replaced as they are written]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    keys: Option<u32>,
+    /// How many different values there are, or unique
+    #[arg(long, value_name = "N", default_value = "unique", value_parser = values)]
+    values: Values,
+    /// The share of operations of which nobody learns whether they happened, such as 1%
+    #[arg(long, value_name = "SHARE", default_value = "0%", value_parser = share)]
+    indeterminate: f64,
+    /// The share of operations that fail
+    #[arg(long, value_name = "SHARE", default_value = "0%", value_parser = share)]
+    failed: f64,
+    /// Of transactions (list-append, rw-register): what the database keeps: strict-serializable,
+    /// snapshot-isolation or read-committed [default: strict-serializable]
+    #[arg(long, value_name = "LEVEL", value_parser = level)]
+    level: Option<Level>,
+    /// Of transactions: how many micro-operations they have at most
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    steps: u32,
+    /// Of transactions: how unevenly keys are chosen, as the exponent of Zipf's law
+    #[arg(long, value_name = "EXPONENT", default_value_t = 0.0, value_parser = skew)]
+    skew: f64,
+    /// What is to be wrong with it: --list-anomalies
+    #[arg(long, value_name = "NAME")]
+    anomaly: Option<String>,
+    /// Fixes the history [default: a new one, printed]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// How it is written: edn, json, jsonl, porcupine, jepsen-log or history-text; of rw-register also
+    /// plume, sessions or dbcop [default: edn, or by the file's ending]
+    #[arg(long, value_name = "FORMAT", value_parser = format)]
+    format: Option<Named<Option<Format>>>,
+    /// The file to be written [default: standard output]
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Say what was written as JSON, instead of the label in words
+    #[arg(long)]
+    json: bool,
+    /// Show what can be wrong with each model's histories
+    #[arg(long)]
+    list_anomalies: bool,
+}
+
+/// How many values there are; `None`: each is used once.
+#[derive(Clone, Copy, Debug)]
+struct Values(Option<u32>);
+
+fn values(text: &str) -> Result<Values, String> {
+    match text {
+        "unique" => Ok(Values(None)),
+        number => match number.parse() {
+            Ok(n) if n > 0 => Ok(Values(Some(n))),
+            _ => Err("it is a number above 0, or unique".to_string()),
+        },
+    }
+}
+
+/// An exponent from 0 to 10.
+fn skew(text: &str) -> Result<f64, String> {
+    text.parse().ok().filter(|skew| (0.0..=10.0).contains(skew)).ok_or_else(|| "it is from 0 to 10".to_string())
+}
+
+/// A share: `1%` or `0.01`.
+fn share(text: &str) -> Result<f64, String> {
+    let (number, unit) = match text.strip_suffix('%') {
+        Some(percent) => (percent, 100.0),
+        None => (text, 1.0),
+    };
+    match number.trim().parse::<f64>() {
+        Ok(number) if (0.0..=unit).contains(&number) => Ok(number / unit),
+        _ => Err("it is from 0% to 100%".to_string()),
+    }
+}
+
+pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
+    if args.list_anomalies {
+        crate::list::anomalies();
+        return Ok(ExitCode::SUCCESS);
+    }
+    let to = match (args.format, &args.output) {
+        (Some(Named(Some(format))), _) => format,
+        (_, Some(path)) if path.extension().is_some() => convert::by_name(path)?,
+        _ => Format::Edn,
+    };
+    let path = args.output.as_deref().unwrap_or(Path::new("-"));
+    out::apart(args.json, path)?;
+    let seed = args.seed.unwrap_or_else(crate::options::fresh_seed);
+    let is_transactions = matches!(args.model.as_str(), "list-append" | "rw-register");
+    if args.level.is_some() && !is_transactions {
+        return Err(Failure::Usage("--level is for the models list-append and rw-register".into()));
+    }
+    let request = Request {
+        operations: args.ops,
+        clients: args.clients,
+        keys: args.keys.unwrap_or(if is_transactions { 10 } else { 1 }),
+        values: args.values.0,
+        indeterminate: args.indeterminate,
+        failed: args.failed,
+        anomaly: args.anomaly.clone(),
+        level: args.level,
+        steps: args.steps,
+        skew: args.skew,
+    };
+    let mut made =
+        generate::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
+    state_model(&mut made.history, &args.model, to);
+    let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
+    let mut file = convert::open(path)?;
+    let lost = write(&made.history, to, &mut file).map_err(failed)?;
+    file.flush().map_err(failed)?;
+    if args.json {
+        let written = json!({
+            "file": path.to_string_lossy(), "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
+            "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made, to),
+            "lost": out::lost(&lost),
+        });
+        out::json("generate", None, written);
+        return Ok(ExitCode::SUCCESS);
+    }
+    for loss in lost.iter().filter(|loss| loss.grave) {
+        eprintln!("duress: {} can't say {}: {}", to.name(), loss.what, loss.count);
+    }
+    eprintln!("{}, seed {seed}", label(&made, to, args.anomaly.as_deref()));
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Records the model in formats that have room for it. Jepsen's formats get a last entry by the nemesis, which their
+/// checkers skip like any other. The remaining formats hold one model only, or have a header.
+fn state_model(history: &mut Imported, model: &str, format: Format) {
+    match format {
+        Format::Edn | Format::Json | Format::JepsenLog | Format::HistoryText => {
+            let ends = history.operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked));
+            let time_ns = ends.filter_map(|end| end.time_ns).max();
+            history.nemesis.push(NemesisEntry {
+                process: Value::keyword("nemesis"),
+                function: MODEL_ENTRY.into(),
+                value: Value::Keyword(model.into()),
+                at: Moment { index: history.entries, time_ns, line: 0 },
+            });
+            history.entries += 1;
+        }
+        Format::JsonLines => {
+            history.events = history.events().events;
+            if let Some(Event { kind: EventKind::Header(header), .. }) = history.events.first_mut() {
+                header.scenario = format!("{MODEL_ENTRY}:{model}").into();
+            }
+            history.format = format;
+        }
+        _ => {}
+    }
+}
+
+/// Where the operation is at which it goes wrong.
+fn line(made: &generate::Labelled, to: Format) -> Option<u64> {
+    // JSON Lines begin with a header, and EDN with a comment if its reader would assume other conventions.
+    let Imported { conventions, operations, .. } = &made.history;
+    let reads_nil = || operations.iter().any(|o| o.op.f.reads() && o.result == Some(Value::Nil));
+    let comment = *conventions != Conventions::for_operations(to, operations)
+        && (*conventions != Conventions::of(to) || reads_nil());
+    let heading = to == Format::JsonLines || (to == Format::Edn && comment);
+    made.planted
+        .and_then(|at| made.history.operations.get(at))
+        .map(|operation| operation.invoked.line as u64 + u64::from(heading))
+}
+
+/// What a checker must find.
+fn word(label: Label) -> &'static str {
+    match label {
+        Label::Valid => "valid",
+        Label::Invalid => "invalid",
+        Label::Perhaps => "perhaps invalid",
+    }
+}
+
+/// The same in words, with the reason.
+fn label(made: &generate::Labelled, to: Format, anomaly: Option<&str>) -> String {
+    let planted = match (anomaly, line(made, to)) {
+        (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),
+        (Some(anomaly), None) => format!(": there was no fit place for {anomaly}"),
+        (None, _) => String::new(),
+    };
+    format!("{}{planted}", word(made.label))
+}

@@ -1,0 +1,71 @@
+//! `duress init`: writes a scenario that runs at once, with the programs that it needs, to begin from.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_adapter::Start;
+
+use crate::exit::Failure;
+use crate::{out, outputs, plugs, program};
+use duress_report::text::shell_path;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress init exec                  a store in Python, its client and their scenario, to put yours in their place
+  duress init etcd --dir etcd-test  three nodes of etcd, asked by HTTP
+  duress doctor kv.yaml             then: does each part of it work?
+  duress run kv.yaml                and: does it keep its promise?";
+
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// What to begin from
+    #[arg(value_name = "KIND", value_parser = kinds())]
+    kind: String,
+    /// Where to write it
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    dir: PathBuf,
+    /// Write over files that are there
+    #[arg(long)]
+    force: bool,
+    /// Say what was written as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// What the targets of this program have to begin from.
+fn starts() -> impl Iterator<Item = &'static Start> {
+    plugs::kits().flat_map(|kit| kit.starts())
+}
+
+fn kinds() -> clap::builder::PossibleValuesParser {
+    let kinds = starts().map(|start| clap::builder::PossibleValue::new(start.kind).help(start.about));
+    clap::builder::PossibleValuesParser::new(kinds)
+}
+
+pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
+    let start = starts().find(|start| start.kind == args.kind);
+    let start = start.ok_or_else(|| Failure::Usage(format!("there is nothing to begin {} from", args.kind)))?;
+    let path = |name: &str| args.dir.join(name);
+    let there = start.files.iter().map(|(name, _)| path(name)).find(|path| path.symlink_metadata().is_ok());
+    if let Some(there) = there.filter(|_| !args.force) {
+        let message = format!("{} is there already; choose another --dir, or --force", there.display());
+        return Err(Failure::Usage(message));
+    }
+    let failed = |path: &Path, e| Failure::Usage(format!("can't write {}: {e}", path.display()));
+    std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
+    for (name, text) in start.files {
+        // Its comments say how to run it, from the directory that it has here.
+        outputs::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
+    }
+    let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
+    if args.json {
+        out::json("init", None, serde_json::json!({ "files": files }));
+        return Ok(ExitCode::SUCCESS);
+    }
+    files.iter().for_each(|file| println!("wrote {file}"));
+    let scenario = path(start.files[0].0);
+    let (name, file) = (program::name(), shell_path(&scenario));
+    println!("\n{name} doctor {file}    proves each part of it alone\n{name} run {file}       runs it");
+    Ok(ExitCode::SUCCESS)
+}

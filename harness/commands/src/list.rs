@@ -1,0 +1,301 @@
+//! `duress list`.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use tabled::builder::Builder;
+use tabled::settings::peaker::Priority;
+use tabled::settings::{Style, Width};
+
+use duress_checkers::generate;
+use duress_core::plugin::{Bug, Opt, Plugs, docs};
+use duress_deploy_api::Family;
+
+use serde_json::Value;
+
+use crate::backends::SIM;
+use crate::exit::Failure;
+use crate::{out, plugs};
+
+/// Reported for every run that stored data, without being chosen.
+const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
+/// What judges nodes' logs, which are no part of a history.
+const LOG_PATTERNS: (&str, &str) =
+    ("log-patterns", "no node's log tells of a crash or of damage; a finding beside the verdict");
+
+/// Every judge, with one line each.
+fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
+    plugs::judges().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
+}
+
+/// What can be listed.
+pub(crate) const SECTIONS: [&str; 9] =
+    ["targets", "workloads", "faults", "selectors", "grudges", "checkers", "models", "anomalies", "bugs"];
+
+/// The targets once more, by family.
+const SYSTEMS: &str = "systems";
+/// Where clusters run (`--world`).
+const WORLDS: &str = "worlds";
+/// What is listed only if it is asked for.
+const MORE: [&str; 2] = [SYSTEMS, WORLDS];
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Only these
+    #[arg(value_name = "WHAT", value_parser = SECTIONS.into_iter().chain(MORE).collect::<Vec<_>>())]
+    pub(crate) what: Option<String>,
+    /// Print the lists as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
+    let (plugs, asked) = (plugs::all(), args.what.is_some());
+    let sections = match args.what.as_deref() {
+        None => SECTIONS.to_vec(),
+        Some(what) => SECTIONS.into_iter().chain(MORE).filter(|known| *known == what).collect(),
+    };
+    let sections = sections.into_iter();
+    if args.json {
+        let lists = sections.map(|what| (what.to_owned(), section(what, &plugs).json()));
+        out::json("list", None, Value::Object(lists.collect()));
+        return Ok(ExitCode::SUCCESS);
+    }
+    for what in sections {
+        println!("{}\n", section(what, &plugs).text());
+        let options = |kind: &str, name: &str, of| println!("{}\n", options(&format!("{kind}: {name}"), of).text());
+        match what {
+            "targets" if asked => plugs.targets.iter().for_each(|plug| options("target", plug.name(), plug.options())),
+            "workloads" if asked => {
+                plugs.workloads.iter().for_each(|plug| options("workload", plug.name(), plug.options()));
+            }
+            _ => {}
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// What a history can be judged against.
+pub(crate) fn models() {
+    const WIDTH: usize = 80;
+    println!("Models of histories (duress check PATH --model)");
+    let widest = plugs::judges().iter().map(|model| model.name().len()).max().unwrap_or_default() + 3;
+    for model in plugs::judges() {
+        print!(" {:<width$}", model.name(), width = widest - 1);
+        let mut at = widest;
+        for word in model.about().split(' ') {
+            if at + word.len() >= WIDTH {
+                print!("\n{:widest$}", "");
+                at = widest;
+            }
+            print!("{}{word}", if at == widest { "" } else { " " });
+            at += word.len() + usize::from(at != widest);
+        }
+        println!();
+    }
+    println!();
+}
+
+/// What can be wrong with a generated history.
+pub(crate) fn anomalies() {
+    println!("{}\n", section("anomalies", &plugs::all()).text());
+}
+
+/// What is said of a fault, a selector, a grudge or a judge.
+pub(crate) fn about(name: &str) -> Option<String> {
+    let plugs = plugs::all();
+    let of = |what: &&str| {
+        let list = section(what, &plugs);
+        let row = list.rows.into_iter().find(|row| row[0] == name)?;
+        Some(format!("{}: {}.", list.title.split(" (").next().unwrap_or_default(), row[1]))
+    };
+    ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(of)
+}
+
+/// A list: rows of words under a title.
+struct List {
+    title: String,
+    /// What each row has, for programs.
+    columns: &'static [&'static str],
+    /// So many of them are for people, too.
+    shown: usize,
+    rows: Vec<Vec<String>>,
+}
+
+impl List {
+    fn new<const N: usize>(
+        title: impl Into<String>,
+        columns: &'static [&'static str; N],
+        rows: impl Iterator<Item = [String; N]>,
+    ) -> List {
+        List { title: title.into(), columns, shown: N, rows: rows.map(Vec::from).collect() }
+    }
+
+    /// What follows after a name and a line about it is for programs.
+    fn with_more<const N: usize>(
+        title: &str,
+        columns: &'static [&'static str; N],
+        rows: impl Iterator<Item = [String; N]>,
+    ) -> List {
+        List { shown: 2, ..List::new(title, columns, rows) }
+    }
+
+    /// For a person: as wide as the terminal.
+    fn text(&self) -> String {
+        let mut builder = Builder::default();
+        self.rows.iter().for_each(|row| builder.push_record(&row[..self.shown]));
+        let mut table = builder.build();
+        table.with(Style::blank());
+        if let Some(width) = out::options().width {
+            table.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
+        }
+        // The last column is padded, too, which in a pipe makes every line as long as the longest.
+        let table = table.to_string();
+        let lines = std::iter::once(&*self.title).chain(table.lines().map(str::trim_end));
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let row = |row: &Vec<String>| -> Value {
+            let members = self.columns.iter().zip(row);
+            Value::Object(members.map(|(name, words)| ((*name).to_owned(), words.as_str().into())).collect())
+        };
+        self.rows.iter().map(row).collect()
+    }
+}
+
+fn section(what: &str, plugs: &Plugs<'_>) -> List {
+    const NAMED: &[&str; 2] = &["name", "about"];
+    let row = |(name, about): (&str, &str)| [name.to_owned(), about.to_owned()];
+    match what {
+        "targets" => {
+            let all = plugs.targets.iter().map(|target| (target.name(), target.about()));
+            List::new("Targets (--target)", NAMED, all.map(row))
+        }
+        SYSTEMS => {
+            let mut all: Vec<_> = plugs.targets.iter().map(|one| [one.family(), one.name(), one.about()]).collect();
+            // Families in the order in which their first members come.
+            let first = |family: &str| plugs.targets.iter().position(|target| target.family() == family);
+            all.sort_by_key(|[family, ..]| first(family));
+            let title = "Systems by family (duress explain NAME tells more)";
+            List::new(title, &["family", "name", "about"], all.into_iter().map(|row| row.map(str::to_owned)))
+        }
+        WORLDS => {
+            let real = plugs::backends().iter().map(|backend| {
+                let [links, frames, processes, clocks, disks] =
+                    Family::ALL.map(|family| backend.takes(family).to_owned());
+                [backend.name().to_owned(), backend.about().to_owned(), links, frames, processes, clocks, disks]
+            });
+            let sim = [SIM, "state machines in virtual time", "", "", "", "", ""].map(str::to_owned);
+            let title = "Worlds (--world; docs/worlds.md)";
+            let columns = &["name", "about", "links", "frames", "processes", "clocks", "disks"];
+            List::with_more(title, columns, real.chain([sim]))
+        }
+        "workloads" => {
+            let all = plugs.workloads.iter().map(|plug| (plug.name(), plug.about()));
+            List::new("Workloads (--workload)", NAMED, all.map(row))
+        }
+        "faults" => {
+            let all = duress_fault::Kind::ALL.iter().map(|(kind, about)| {
+                let families = duress_run::families_of(*kind);
+                let named = |of: fn(Family) -> String| families.iter().map(|one| of(*one)).collect::<Vec<_>>();
+                let takes = named(|one| one.to_string()).join(", ");
+                let shown = named(|one| duress_run::shown_by(one).to_owned()).join("; ");
+                [kind.name().to_owned(), (*about).to_owned(), takes, shown]
+            });
+            let title = "Faults (--faults and hunt --also, or faults: in a scenario)";
+            List::with_more(title, &["name", "about", "takes", "shown_by"], all)
+        }
+        "grudges" => {
+            let all = duress_fault::Grudge::ALL.iter().map(|(grudge, about)| (grudge.name(), *about));
+            List::new("Grudges (which links a fault of links hits)", NAMED, all.map(row))
+        }
+        "selectors" => {
+            let all = duress_fault::Selector::ALL.iter().map(|(selector, about)| (selector.name(), *about));
+            List::new("Selectors (which hosts a fault of hosts hits)", NAMED, all.map(row))
+        }
+        "checkers" => List::new("Checkers", NAMED, checkers().map(row)),
+        "models" => {
+            let all = duress_checkers::all().map(|model| (model.name(), model.about()));
+            List::new("Models of histories (duress check PATH --model)", NAMED, all.map(row))
+        }
+        "anomalies" => {
+            let of = |model: &'static str| {
+                let all = generate::anomalies(model).unwrap_or_default().into_iter();
+                all.map(move |(anomaly, about)| [model.to_owned(), anomaly.to_string(), about.to_string()])
+            };
+            let title = "Anomalies of generated histories (duress generate --model --anomaly)";
+            List::new(title, &["model", "name", "about"], generate::models().into_iter().flat_map(of))
+        }
+        _ => bugs(plugs),
+    }
+}
+
+/// What can be chosen about a plug; all of it, in a scenario or by `--set`.
+fn options(of: &str, options: &[Opt]) -> List {
+    let row = |(path, option): (_, &Opt)| {
+        let is = docs::possible(&option.kind).replace('`', "");
+        let empty = if option.optional { ", or empty" } else { "" };
+        let usual = docs::usual(option).replace('`', "");
+        [ToString::to_string(&path), format!("{is}{empty} [{usual}]"), option.doc.replace('`', "")]
+    };
+    List::new(format!("Options of {of} [default]"), &["name", "is", "about"], docs::all(options).into_iter().map(row))
+}
+
+/// The bugs of each target.
+fn bugs(plugs: &Plugs<'_>) -> List {
+    // In the order in which they are first named, each with all targets that have it.
+    let mut all: Vec<(Bug, Vec<&str>)> = Vec::new();
+    for target in plugs.targets {
+        for bug in target.bugs() {
+            match all.iter_mut().find(|(known, _)| *known == bug) {
+                Some((_, targets)) => targets.push(target.name()),
+                None => all.push((bug, vec![target.name()])),
+            }
+        }
+    }
+    let rows = all.iter().map(|(bug, targets)| [bug.name.to_string(), targets.join(", "), bug.about.to_string()]);
+    let title = "Bugs that can be planted (--bug), to test the tester with; never there by default";
+    List::new(title, &["name", "targets", "about"], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_scenario::{Options, Scenario};
+
+    use super::*;
+    use crate::assemble;
+
+    /// A checker that may judge a run and isn't listed could not be looked up.
+    #[test]
+    fn every_checker_of_a_run_is_listed() {
+        let listed: Vec<&str> = checkers().map(|(name, _)| name).collect();
+        let plugs = plugs::all();
+        let mut pairs = 0;
+        for target in plugs.targets {
+            for workload in plugs.workloads {
+                let options = Options {
+                    target: Some(target.name().into()),
+                    workload: Some(workload.name().into()),
+                    set: vec!["limits.min_available=50%".into()],
+                    ..Options::default()
+                };
+                let scenario = match Scenario::from_options(&options, &plugs) {
+                    Ok(scenario) => scenario,
+                    // Not every target has what every workload asks for.
+                    Err(error) if error.to_string().contains("does not serve") => continue,
+                    Err(error) if error.to_string().contains("target adds to a set") => continue,
+                    Err(error) if error.to_string().contains("idle workload would check nothing") => continue,
+                    Err(error) => panic!("{error}"),
+                };
+                pairs += 1;
+                for checker in assemble::checkers(&scenario, None) {
+                    assert!(listed.contains(&checker.name()), "{} is not listed", checker.name());
+                }
+            }
+        }
+        assert!(pairs >= 10, "only {pairs} targets and workloads go together");
+        let logs = duress_checkers::log_patterns::check(std::iter::empty(), duress_checkers::log_patterns::FAILURES);
+        assert!(listed.contains(&&*logs.checker), "{} is not listed", logs.checker);
+    }
+}

@@ -1,0 +1,3 @@
+//! The released names of `duress-kit`. New code uses `duress_adapter`.
+
+pub use duress_adapter::*;

@@ -1,0 +1,1 @@
+//! Runs, hunts, replays and checks as functions.

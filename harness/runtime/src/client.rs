@@ -1,0 +1,96 @@
+//! A client of the bundled service.
+//!
+//! What to ask whom, and what may be concluded, is decided by
+//! [`duress_target_api::client::Call`]; this module only carries requests.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use duress_core::history::Op;
+use duress_target_api::client::{Action, Call, Event, Outcome, Policy};
+use duress_target_api::{Asker, NodeId, Reply};
+use http_body_util::Full;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::checksum;
+use crate::server::Server;
+
+/// What is asked of a node: an operation, and who asks.
+#[derive(Serialize)]
+struct Question<'a> {
+    #[serde(flatten)]
+    who: Asker,
+    op: &'a Op,
+}
+
+/// Calls the service. Any number of calls may be in progress at once; each uses a connection of
+/// its own while it waits, and idle connections are used again, so there are never more to a node
+/// than there were calls at once.
+///
+/// Needs a tokio runtime with time and IO enabled.
+#[derive(Debug)]
+pub struct Client {
+    nodes: Vec<Server>,
+    policy: Policy,
+    started: Instant,
+}
+
+impl Client {
+    /// A client of the nodes whose HTTP addresses are `nodes`, in the order of their ids.
+    pub fn new(nodes: Vec<SocketAddr>, policy: Policy) -> Client {
+        Client { nodes: nodes.into_iter().map(Server::new).collect(), policy, started: Instant::now() }
+    }
+
+    /// A node answers at another address from now on. What is on its way to the old one is as lost
+    /// as it is without this.
+    pub fn moved(&self, node: NodeId, address: SocketAddr) {
+        if let Some(node) = self.nodes.get(usize::from(node.0)) {
+            node.moved(address);
+        }
+    }
+
+    /// Makes one call, asking `first` first. Returns after at most the policy's timeout.
+    pub async fn call(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
+        let count = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
+        let first = if first.0 < count { first } else { NodeId(0) };
+        let Ok(body) = serde_json::to_vec(&Question { who, op }) else {
+            // A request consists of numbers and text, which JSON has; nothing was sent.
+            return Outcome::Failed { answer: None };
+        };
+        let body = Bytes::from(body);
+        let (mut call, mut action) = Call::start(self.policy, count, first, self.started.elapsed());
+        loop {
+            let event = match action {
+                Action::Done(outcome) => return outcome,
+                Action::Pause(pause) => {
+                    sleep(pause).await;
+                    Event::Paused
+                }
+                Action::Send { to, within } => match self.nodes.get(usize::from(to.0)) {
+                    Some(node) => ask(node, &body, within).await,
+                    None => Event::NotSent,
+                },
+            };
+            action = call.on(event, self.started.elapsed());
+        }
+    }
+}
+
+/// Sends one request to a node and waits for its answer. What is cut off, damaged, or comes from something
+/// that is not our node says nothing.
+async fn ask(node: &Server, body: &Bytes, within: Duration) -> Event<Reply> {
+    let request = || {
+        let mut request = hyper::Request::post("/ask").body(Full::new(body.clone())).unwrap_or_default();
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        request.headers_mut().insert(checksum::CHECKSUM, checksum::of(body));
+        request
+    };
+    let read = |head: &hyper::http::response::Parts, body: &Bytes| {
+        let good = head.status == hyper::StatusCode::OK && checksum::matches(&head.headers, body);
+        if good { serde_json::from_slice(body).ok() } else { None }
+    };
+    node.ask(request, within, read).await
+}

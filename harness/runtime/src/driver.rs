@@ -1,0 +1,332 @@
+//! The loop that runs a machine.
+//!
+//! One task owns the machine. Inputs come from the peers, the HTTP side, the timers, the disk and
+//! the controller; effects are carried out in their order, except that bytes leave and the disk
+//! is woken once per round, so that everything which was there at once shares system calls. The
+//! loop never waits for a disk or a peer. It knows nothing of the protocol.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use duress_core::history::Op;
+use duress_core::seed::Seed;
+use duress_target_api::{Asker, NodeId, Observation, Reading, Reply, RequestId, Status, Tamper};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, MissedTickBehavior};
+use tracing::{info, warn};
+
+use crate::NodeError;
+use crate::clock;
+use crate::control::Report;
+use crate::disk::{Disk, Progress};
+use crate::member::{Event, Member};
+use crate::transport::{Links, Received};
+
+/// How many inputs of each kind one round handles at most, so that no kind starves another.
+const ROUND: usize = 256;
+
+/// While more disk tasks wait than this, nothing new is taken in.
+const MAX_BACKLOG: usize = 16 << 10;
+
+/// How many requests may wait for their answers.
+const MAX_PENDING: usize = 16 << 10;
+
+/// How often the controller is told the status when nothing changes.
+pub(crate) const STATUS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// With every so-manieth status goes how many messages were sent.
+const COUNTED_EVERY: u64 = 5;
+
+/// A client's request, with where its answer goes: none if the machine has no such operation.
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub(crate) who: Asker,
+    pub(crate) op: Op,
+    pub(crate) reply: oneshot::Sender<Option<Reply>>,
+}
+
+/// A request that the machine has, and where its answer goes.
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    pub(crate) op: Op,
+    reply: oneshot::Sender<Option<Reply>>,
+}
+
+impl Waiting {
+    pub(crate) fn answer(self, reply: Option<Reply>) {
+        // Whoever asked may have hung up.
+        let _ = self.reply.send(reply);
+    }
+}
+
+/// What a node says of itself, and when by its own clocks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Snapshot {
+    pub(crate) status: Status,
+    pub(crate) reading: Reading,
+}
+
+/// What the controller or the HTTP side wants of the driver itself.
+#[derive(Debug)]
+pub(crate) enum Wish {
+    /// Another node has been shut off.
+    Fenced(NodeId),
+    /// Report the status to the controller.
+    Report,
+    /// Harm the machine's messages, and report it.
+    Tamper { order: u64, tamper: Tamper, seed: Seed },
+    /// Tell the status.
+    Status(oneshot::Sender<Snapshot>),
+    /// End.
+    Shutdown,
+}
+
+/// Where inputs come from.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    pub(crate) received: mpsc::Receiver<Received>,
+    pub(crate) calls: mpsc::Receiver<Call>,
+    pub(crate) wishes: mpsc::Receiver<Wish>,
+    pub(crate) progress: watch::Receiver<Progress>,
+}
+
+/// Where effects go.
+#[derive(Debug)]
+pub(crate) struct Outputs {
+    pub(crate) links: Links,
+    pub(crate) disk: Disk,
+    reports: Option<mpsc::Sender<Report>>,
+    reports_dropped: u64,
+    /// The term last heard of, for answers that are given without asking the machine.
+    term: Arc<AtomicU64>,
+    waiting: BTreeMap<RequestId, Waiting>,
+    /// Whether the machine has said that it is something else now.
+    changed: bool,
+}
+
+impl Outputs {
+    pub(crate) fn new(
+        links: Links,
+        disk: Disk,
+        reports: Option<mpsc::Sender<Report>>,
+        term: Arc<AtomicU64>,
+    ) -> Outputs {
+        Outputs { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), changed: false }
+    }
+
+    /// Whoever waits for the answer to a request, if somebody still does.
+    pub(crate) fn waiting(&mut self, id: RequestId) -> Option<Waiting> {
+        self.waiting.remove(&id)
+    }
+
+    /// Passes on what the machine says of itself.
+    pub(crate) fn observe(&mut self, observation: Observation) {
+        if let Observation::Status(status) = &observation {
+            self.term.store(status.term, Ordering::Relaxed);
+            info!("{} in term {}", status.role, status.term);
+            self.changed = true;
+        }
+        self.report(Report::Observation(observation));
+    }
+
+    /// Asks for another node to be shut off.
+    pub(crate) fn fence(&mut self, node: NodeId) {
+        self.report(Report::Fence { node });
+    }
+
+    fn report(&mut self, report: Report) {
+        let Some(reports) = &self.reports else { return };
+        match reports.try_send(report) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Full(_)) => self.reports_dropped += 1,
+            Err(mpsc::error::TrySendError::Closed(_)) => self.reports = None,
+        }
+    }
+}
+
+pub(crate) struct Driver {
+    member: Box<dyn Member>,
+    requests: u64,
+    out: Outputs,
+    ticks: u64,
+    shutdown: bool,
+}
+
+impl Driver {
+    /// Starts a member that has read its log.
+    pub(crate) fn start(member: Box<dyn Member>, out: Outputs) -> Driver {
+        let mut driver = Driver { member, requests: 0, out, ticks: 0, shutdown: false };
+        driver.step(Event::Started);
+        driver.finish_round();
+        driver.out.report(Report::Ready);
+        driver.report_status();
+        driver
+    }
+
+    /// Runs until told to shut down or the disk fails.
+    pub(crate) async fn run(mut self, mut inputs: Inputs) -> Result<(), NodeError> {
+        let mut tick = tokio::time::interval(STATUS_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let alarm = tokio::time::sleep(Duration::ZERO);
+        tokio::pin!(alarm);
+        let mut alarm_at = None;
+        while !self.shutdown {
+            if self.member.next_timer() != alarm_at {
+                alarm_at = self.member.next_timer();
+                if let Some(deadline) = alarm_at {
+                    alarm.as_mut().reset(Instant::now() + deadline.saturating_sub(clock::monotonic()));
+                }
+            }
+            let room = self.out.disk.backlog() < MAX_BACKLOG;
+            tokio::select! {
+                biased;
+                changed = inputs.progress.changed() => {
+                    changed.map_err(|_| disk_ended(&inputs.progress))?;
+                    self.durable(&mut inputs.progress)?;
+                }
+                Some(wish) = inputs.wishes.recv() => self.wish(wish),
+                Some(received) = inputs.received.recv(), if room => self.received(received),
+                Some(call) = inputs.calls.recv(), if room && self.out.waiting.len() < MAX_PENDING => self.call(call),
+                // Armed again above even if it rang early by the node's own clock.
+                () = &mut alarm, if alarm_at.is_some() => alarm_at = None,
+                _ = tick.tick() => self.tick(),
+            }
+            self.take_what_is_there(&mut inputs)?;
+            self.finish_round();
+        }
+        Ok(())
+    }
+
+    /// Handles whatever else has arrived by now, within bounds.
+    fn take_what_is_there(&mut self, inputs: &mut Inputs) -> Result<(), NodeError> {
+        if inputs.progress.has_changed().map_err(|_| disk_ended(&inputs.progress))? {
+            self.durable(&mut inputs.progress)?;
+        }
+        for _ in 0..ROUND {
+            let Ok(wish) = inputs.wishes.try_recv() else { break };
+            self.wish(wish);
+        }
+        for _ in 0..ROUND {
+            if self.out.disk.backlog() >= MAX_BACKLOG {
+                break;
+            }
+            let Ok(received) = inputs.received.try_recv() else { break };
+            self.received(received);
+        }
+        for _ in 0..ROUND {
+            if self.out.disk.backlog() >= MAX_BACKLOG || self.out.waiting.len() >= MAX_PENDING {
+                break;
+            }
+            let Ok(call) = inputs.calls.try_recv() else { break };
+            self.call(call);
+        }
+        for _ in 0..ROUND {
+            if !self.step(Event::Time) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets go what the round gathered for the peers and the disk.
+    fn finish_round(&mut self) {
+        self.out.disk.kick();
+        self.out.links.flush();
+    }
+
+    fn durable(&mut self, progress: &mut watch::Receiver<Progress>) -> Result<(), NodeError> {
+        let progress = progress.borrow_and_update().clone();
+        match progress {
+            Progress::Durable(through) => self.step(Event::Durable { through }),
+            Progress::Failed(error) => return Err(NodeError::Disk(error)),
+        };
+        Ok(())
+    }
+
+    fn received(&mut self, received: Received) {
+        let Received { from, messages } = received;
+        let mut strange = 0;
+        for bytes in messages.iter() {
+            strange += u32::from(!self.step(Event::Message { from, bytes }));
+        }
+        if strange > 0 {
+            warn!("{strange} messages of {from} mean nothing here and were dropped");
+        }
+    }
+
+    fn call(&mut self, call: Call) {
+        let Call { who, op, reply } = call;
+        self.requests += 1;
+        let id = RequestId(self.requests);
+        self.out.waiting.insert(id, Waiting { op: op.clone(), reply });
+        if !self.step(Event::Request { id, who, op: &op })
+            && let Some(waiting) = self.out.waiting(id)
+        {
+            waiting.answer(None);
+        }
+    }
+
+    fn wish(&mut self, wish: Wish) {
+        match wish {
+            Wish::Fenced(node) => {
+                self.step(Event::Fenced { node });
+            }
+            Wish::Report => self.report_status(),
+            Wish::Status(reply) => {
+                // Whoever asked may have gone.
+                let _ = reply.send(self.snapshot());
+            }
+            Wish::Tamper { order, tamper, seed } => {
+                let tampering = self.member.tampering();
+                tampering.set(tamper, seed);
+                let (forged, stalled) = (tampering.forged, tampering.stalled);
+                self.out.report(Report::Tampered { order, forged, stalled });
+            }
+            Wish::Shutdown => self.shutdown = true,
+        }
+    }
+
+    fn tick(&mut self) {
+        self.report_status();
+        self.ticks += 1;
+        if self.ticks.is_multiple_of(COUNTED_EVERY) {
+            let (messages, bytes) = self.out.links.sent;
+            self.out.report(Report::Sent { messages, bytes });
+        }
+        // Those who hung up wait for nothing.
+        self.out.waiting.retain(|_, waiting| !waiting.reply.is_closed());
+        if self.out.reports_dropped > 0 {
+            warn!("the controller reads too slowly: {} reports were dropped", self.out.reports_dropped);
+            self.out.reports_dropped = 0;
+        }
+    }
+
+    fn step(&mut self, event: Event<'_>) -> bool {
+        let done = self.member.step(event, clock::now(), &mut self.out);
+        if std::mem::take(&mut self.out.changed) {
+            self.report_status();
+        }
+        done
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let reading = clock::now();
+        Snapshot { status: self.member.status(reading), reading }
+    }
+
+    fn report_status(&mut self) {
+        let Snapshot { status, reading } = self.snapshot();
+        self.out.term.store(status.term, Ordering::Relaxed);
+        self.out.report(Report::Status { status, wall: reading.wall, monotonic: reading.monotonic });
+    }
+}
+
+/// Why the disk thread is no more. Its last words may not have been read yet.
+fn disk_ended(progress: &watch::Receiver<Progress>) -> NodeError {
+    match &*progress.borrow() {
+        Progress::Failed(error) => NodeError::Disk(Arc::clone(error)),
+        Progress::Durable(_) => NodeError::DiskThread,
+    }
+}

@@ -1,0 +1,162 @@
+//! One server that is asked over HTTP.
+//!
+//! Its one duty beside carrying requests is to tell "certainly not sent" from "may have been sent", and to
+//! say the latter in doubt.
+
+use std::net::SocketAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use duress_target_api::client::Event;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::SendRequest;
+use hyper::header::{HOST, HeaderValue};
+use hyper::http::response::Parts;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// How long a connection may take to be made, at most.
+const CONNECT: Duration = Duration::from_millis(500);
+
+/// How many idle connections to one server are kept.
+const MAX_IDLE: usize = 64;
+
+/// The longest answer, in bytes: a scan of everything.
+const MAX_ANSWER: usize = 64 << 20;
+
+/// What is sent.
+pub type Request = hyper::Request<Full<Bytes>>;
+
+/// A server, with connections that are kept for the next request. Each request has one of its own while
+/// it waits. Needs a tokio runtime with time and IO enabled.
+#[derive(Debug)]
+pub struct Server {
+    at: Mutex<At>,
+    idle: Mutex<Vec<Connection>>,
+}
+
+/// Where a server is.
+#[derive(Clone, Debug)]
+struct At {
+    address: SocketAddr,
+    /// The `Host` header.
+    host: HeaderValue,
+}
+
+impl At {
+    fn new(address: SocketAddr) -> At {
+        let host = HeaderValue::from_str(&address.to_string()).unwrap_or(HeaderValue::from_static("node"));
+        At { address, host }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Server {
+    /// The server at this address. No connection is made yet.
+    pub fn new(address: SocketAddr) -> Server {
+        Server { at: Mutex::new(At::new(address)), idle: Mutex::default() }
+    }
+
+    /// It answers at another address from now on. What is on its way to the old one is as lost as it is
+    /// without this.
+    pub fn moved(&self, address: SocketAddr) {
+        *lock(&self.at) = At::new(address);
+        lock(&self.idle).clear();
+    }
+
+    /// Sends one request, which gets its `Host` here, and waits for its answer, of which `read` makes what
+    /// is wanted. An answer that it can't read says nothing: the request may have taken effect.
+    pub async fn ask<T>(
+        &self,
+        request: impl Fn() -> Request,
+        within: Duration,
+        read: impl Fn(&Parts, &Bytes) -> Option<T>,
+    ) -> Event<T> {
+        let deadline = Instant::now() + within;
+        loop {
+            let At { address, host } = lock(&self.at).clone();
+            // The one used last is the likeliest to be alive.
+            let idle = lock(&self.idle).pop();
+            let reused = idle.is_some();
+            let mut connection = match idle {
+                Some(connection) => connection,
+                None => match timeout(within.min(CONNECT), Connection::open(address)).await {
+                    Ok(Ok(connection)) => connection,
+                    Ok(Err(_)) | Err(_) => return Event::NotSent,
+                },
+            };
+            let mut request = request();
+            request.headers_mut().insert(HOST, host);
+            match timeout_at(deadline, connection.exchange(request)).await {
+                Ok(Exchange::Answered(head, body)) => {
+                    let Some(answer) = read(&head, &body) else { return Event::Lost };
+                    let mut idle = lock(&self.idle);
+                    if idle.len() < MAX_IDLE {
+                        idle.push(connection);
+                    }
+                    return Event::Answered(answer);
+                }
+                // An idle connection that had broken: the next one may be whole.
+                Ok(Exchange::NotSent) if reused => {}
+                Ok(Exchange::NotSent) => return Event::NotSent,
+                Ok(Exchange::Lost) | Err(_) => return Event::Lost,
+            }
+        }
+    }
+}
+
+/// What became of one request on one connection.
+enum Exchange {
+    Answered(Parts, Bytes),
+    NotSent,
+    Lost,
+}
+
+/// A connection, closed when dropped.
+#[derive(Debug)]
+struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Connection {
+    async fn open(address: SocketAddr) -> Result<Connection, Box<dyn std::error::Error + Send + Sync>> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        let task = tokio::spawn(async move {
+            // What ends a connection is learnt from the request that was on it.
+            let _ = connection.await;
+        });
+        Ok(Connection { sender, task })
+    }
+
+    async fn exchange(&mut self, request: Request) -> Exchange {
+        if self.sender.ready().await.is_err() {
+            return Exchange::NotSent;
+        }
+        let response = match self.sender.try_send_request(request).await {
+            Ok(response) => response,
+            // The request comes back only if not a byte of it was written.
+            Err(mut error) => return if error.take_message().is_some() { Exchange::NotSent } else { Exchange::Lost },
+        };
+        let (head, body) = response.into_parts();
+        match Limited::new(body, MAX_ANSWER).collect().await {
+            Ok(body) => Exchange::Answered(head, body.to_bytes()),
+            // Cut off.
+            Err(_) => Exchange::Lost,
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! What can be said about a target of programs.
+
+use duress_core::plugin::{Opt, Shrink};
+
+use crate::clients::options::CLIENT;
+
+const SETUP: &[Opt] = &[
+    Opt::words("run", "The program and its arguments. It is repeated until it ends with status 0."),
+    Opt::phrase("on", "On which node: its name, `each`, or a group's name; on the first unless it is given."),
+    Opt::flag("again", false, "Whether it is run whenever a node is started, and not only the first time."),
+    Opt::millis("within", 1..=600_000, 15_000, "How long it may take until it succeeds."),
+];
+
+const PREPARE: &[Opt] = &[
+    Opt::words("run", "The program and its arguments. It must end with status 0."),
+    Opt::phrase("on", "On which node: its name, or `each`, which is meant unless it is given."),
+];
+
+const BESIDE: &[Opt] = &[Opt::words("command", "The program and its arguments.")];
+
+const READY: &[Opt] = &[
+    Opt::integer("tcp", 1..=65_535, 1, "The port that takes connections then; `port` unless anything is given here.")
+        .unset(),
+    Opt::phrase("http", "The path that answers with a status from 200 to 299 then, at `port`."),
+    Opt::phrase("log", "What a line of its log looks like then: a regular expression."),
+    Opt::words("command", "A program that ends with status 0 then."),
+    Opt::millis("within", 100..=600_000, 20_000, "How long it may take."),
+];
+
+const STOP: &[Opt] = &[
+    Opt::choice(
+        "signal",
+        &[
+            ("TERM", "which most servers know"),
+            ("INT", "as by Ctrl-C"),
+            ("QUIT", "as by Ctrl-\\"),
+            ("HUP", "as by a closed terminal"),
+        ],
+        "The signal by which it is asked to.",
+    ),
+    Opt::millis("within", 10..=600_000, 10_000, "How long it may take; then it is killed."),
+];
+
+const ROLE: &[Opt] = &[
+    Opt::phrase("http", "The path that tells it, at `port`."),
+    Opt::phrase(
+        "pointer",
+        "Where in a JSON answer the role is, as in `/status/role`; all of the answer unless it is given.",
+    ),
+    Opt::phrase("term", "Where in a JSON answer the term is, if it has terms."),
+    Opt::words("command", "A program that prints the role and, if there is one, the term."),
+    Opt::phrase(
+        "log",
+        "What a line of its log looks like that tells it: a regular expression with a group `role` and, if there is one, `term`.",
+    ),
+    Opt::words("leads", "The roles in which a node leads, in any case. Default: `leader`, `primary` and `master`."),
+    Opt::pairs(
+        "shards",
+        "For a system with one leader per shard, the nodes of each shard by its name: `{a: n1 n2, b: n3 n4}`.",
+    ),
+];
+
+const COMMAND: Opt =
+    Opt::words("command", "The program and its arguments. No shell reads them. It runs in its data directory.");
+const PREPARES: Opt = Opt::list(
+    "prepare",
+    PREPARE,
+    "What is run on a node before its first start, in its data directory and in this order.",
+);
+const BESIDES: Opt = Opt::groups(
+    "beside",
+    BESIDE,
+    "Other programs on each node, by their names. They start, stand still and die with it; each has a log.",
+);
+const ROOT: Opt =
+    Opt::flag("root", true, "Whether all of these are root in their own eyes. Some servers refuse to be.");
+const ENVIRONMENT: Opt = Opt::pairs("environment", "Variables beside those that Duress itself has.");
+const FILES: Opt =
+    Opt::pairs("files", "Files that are written before a node's first start, by their names; they are in `{files}`.");
+const TEMPLATES: Opt = Opt::words("templates", "The same, from files of yours: placeholders in them are filled in.");
+const PORT: Opt = Opt::integer(
+    "port",
+    1..=65_535,
+    1,
+    "Where it serves. Nodes have addresses of their own, so all can have the same port.",
+)
+.unset();
+const READIES: Opt =
+    Opt::group("ready", READY, "How one sees that a node is ready; `port` takes connections then unless it is given.");
+const STOPS: Opt = Opt::group("stop", STOP, "How a node is asked to end, which the fault `shutdown` does.");
+
+/// Nodes that are started otherwise than those that clients ask.
+const GROUP: &[Opt] = &[
+    Opt::integer("nodes", 1..=32, 1, "How many there are."),
+    COMMAND,
+    PREPARES,
+    BESIDES,
+    ROOT,
+    ENVIRONMENT,
+    FILES,
+    TEMPLATES,
+    PORT,
+    READIES,
+    STOPS,
+];
+
+/// What is said of a target as a whole, whatever its nodes are started from.
+const HERE: Opt = Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given.");
+const ROLES: Opt = Opt::group(
+    "role",
+    ROLE,
+    "How one sees what role a node has, so that faults can hit the primary and a split brain is found.",
+);
+const CLIENTS: Opt = Opt::group("client", CLIENT, "Who asks the nodes.");
+const QUORUM: Opt = Opt {
+    shrink: Shrink::AtMost("nodes"),
+    ..Opt::integer("quorum", 1..=32, 1, "With how many nodes, whichever they are, it promises to serve.").unset()
+};
+const SETTLE: Opt = Opt::millis(
+    "settle",
+    0..=600_000,
+    0,
+    "How long after the last fault its nodes have to tell each other everything, before they are asked a last time.",
+);
+const PROMISES: Opt = Opt::phrase("promises", "What it promises, in your words.");
+const ASSUMES: Opt = Opt::phrase("assumes", "Under which conditions.");
+const ENDS: Opt = Opt::choice(
+    "ends",
+    &[("finding", "a broken promise"), ("expected", "on record, and no more")],
+    "What it is if a node ends by itself.",
+);
+
+pub(crate) static OPTIONS: &[Opt] = &[
+    Opt::nodes(1..=32, 3),
+    COMMAND,
+    PREPARES,
+    BESIDES,
+    ROOT,
+    ENVIRONMENT,
+    FILES,
+    TEMPLATES,
+    PORT,
+    Opt::groups(
+        "groups",
+        GROUP,
+        "Further nodes that clients don't ask, by the name of their group: those of `proxy` are `proxy1`, `proxy2`, ….",
+    ),
+    HERE,
+    READIES,
+    STOPS,
+    Opt::list("setup", SETUP, "What is run once the nodes are ready, in this order."),
+    ROLES,
+    CLIENTS,
+    QUORUM,
+    SETTLE,
+    PROMISES,
+    ASSUMES,
+    ENDS,
+];
+
+/// The same where a Compose file says how nodes are started.
+pub(crate) static COMPOSED: &[Opt] = &[
+    Opt::file("file", "The Compose file."),
+    Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),
+    Opt::words("env_files", "Files of variables to interpolate. The default is `.env` next to `file`."),
+    Opt::words("profiles", "The Compose profiles to activate. The default is `COMPOSE_PROFILES`."),
+    Opt::words("jobs", "One-shot services that must exit with status 0 before the workload starts."),
+    Opt::words("asks", "The services that clients ask; those that publish ports unless it is given."),
+    Opt::integer("port", 1..=65_535, 1, "The container port that clients use. The default is the first published one.")
+        .unset(),
+    HERE,
+    Opt::millis("within", 100..=600_000, 60_000, "How long nodes may take to become ready."),
+    ROLES,
+    CLIENTS,
+    Opt { shrink: Shrink::Never, ..QUORUM },
+    SETTLE,
+    PROMISES,
+    ASSUMES,
+    ENDS,
+];

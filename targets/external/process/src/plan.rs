@@ -1,0 +1,327 @@
+//! From options to what is done: every text filled in, every mistake found with its place.
+
+use std::fs::File;
+use std::io::Read;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_core::history::Host;
+use duress_core::plugin::{Group, Opts, Problem};
+use nix::sys::signal::Signal;
+use regex_lite::Regex;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+pub(crate) use crate::clients::plan::clients;
+use crate::fill::{Around, NAMES, group};
+
+/// Where something looks: at a node of this address.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Look {
+    /// Whether a port takes connections.
+    Tcp(u16),
+    /// What a path answers.
+    Http { port: u16, path: String },
+    /// Which line of the log is like this.
+    Log(String),
+    /// What a program says.
+    Command(Vec<String>),
+}
+
+/// A command of the set-up.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Step {
+    pub(crate) run: Vec<String>,
+    pub(crate) again: bool,
+    pub(crate) within: Duration,
+}
+
+/// How a role is seen.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Role {
+    pub(crate) look: Look,
+    pub(crate) role: Option<String>,
+    pub(crate) term: Option<String>,
+    pub(crate) leads: Vec<String>,
+    /// The shard that this node belongs to, if the scenario declares shards.
+    pub(crate) shard: Option<String>,
+}
+
+/// What is known of one node before it is started.
+#[derive(Clone, Debug)]
+pub(crate) struct Node {
+    pub(crate) command: Vec<String>,
+    /// What is run before its first start.
+    pub(crate) prepare: Vec<Vec<String>>,
+    /// Other programs that live and die with it, by their names.
+    pub(crate) beside: Vec<(String, Vec<String>)>,
+    /// Whether they are root in their own eyes.
+    pub(crate) root: bool,
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) files: Vec<(String, String)>,
+    pub(crate) ready: Option<Look>,
+    /// The signal by which it is asked to end, and how long it may take.
+    pub(crate) stop: (i32, Duration),
+    pub(crate) setup: Vec<Step>,
+    pub(crate) role: Option<Role>,
+}
+
+/// Fills in one option's text; a mistake is where that is.
+pub(crate) type Filled<T> = Result<T, Problem>;
+
+pub(crate) fn at<T>(path: impl Into<String>, found: Result<T, String>) -> Filled<T> {
+    found.map_err(|message| {
+        let path = path.into();
+        Problem::at(path.clone(), format!("target.{path}: {message}"))
+    })
+}
+
+pub(crate) fn words(around: &Around<'_>, options: &Opts, name: &str, path: &str) -> Filled<Vec<String>> {
+    let each = options.words(name).iter().enumerate();
+    each.map(|(number, word)| at(format!("{path}.{number}"), around.fill(word))).collect()
+}
+
+pub(crate) fn pairs(around: &Around<'_>, options: &Opts, name: &str, path: &str) -> Filled<Vec<(String, String)>> {
+    let each = options.pairs(name).iter();
+    each.map(|(key, text)| Ok((key.to_string(), at(format!("{path}.{key}"), around.fill(text))?))).collect()
+}
+
+pub(crate) fn port(options: &Opts) -> Option<u16> {
+    options.maybe_integer("port").map(|port| port as u16)
+}
+
+pub(crate) fn needed(port: Option<u16>, path: &str) -> Filled<u16> {
+    port.ok_or_else(|| Problem::at(path, format!("target.{path} needs a port")).suggest("give `target.port`"))
+}
+
+fn pattern(text: &str, path: &str) -> Filled<String> {
+    at(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("no regular expression: {e}")))
+}
+
+/// How one looks, of the ways that are given: there must be one at most.
+fn look(around: &Around<'_>, options: &Opts, path: &str) -> Filled<Option<Look>> {
+    let mut found = Vec::new();
+    if options.has("tcp") {
+        found.extend(options.maybe_integer("tcp").map(|port| Look::Tcp(port as u16)));
+    }
+    if let Some(http) = options.maybe_text("http") {
+        let path = format!("{path}.http");
+        let port = needed(around.port, &path)?;
+        found.push(Look::Http { port, path: at(path, around.fill(http))? });
+    }
+    if let Some(log) = options.maybe_text("log") {
+        found.push(Look::Log(pattern(log, &format!("{path}.log"))?));
+    }
+    let command = words(around, options, "command", &format!("{path}.command"))?;
+    if !command.is_empty() {
+        found.push(Look::Command(command));
+    }
+    if found.len() > 1 {
+        return Err(Problem::at(path, format!("target.{path} says more than one way to look")).suggest("leave one"));
+    }
+    Ok(found.pop())
+}
+
+pub(crate) fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
+    let Some(look) = look(around, options, "role")? else {
+        let problem = Problem::at("role", "target.role doesn't say how to look");
+        return Err(problem.suggest("give one of `http`, `command` and `log`"));
+    };
+    if let Look::Log(log) = &look
+        && !log.contains("(?<role>")
+        && !log.contains("(?P<role>")
+    {
+        let problem = Problem::at("role.log", "target.role.log has no group `role`");
+        return Err(problem.suggest("write it like `became (?<role>leader|follower)`"));
+    }
+    let text = |name| options.maybe_text(name).map(ToString::to_string);
+    let mut leads: Vec<String> = options.words("leads").iter().map(ToString::to_string).collect();
+    if leads.is_empty() {
+        leads = ["leader", "primary", "master"].map(String::from).into();
+    }
+    Ok(Role { look, role: text("pointer"), term: text("term"), leads, shard: shard(around, options)? })
+}
+
+/// The shard of this node according to `role.shards`.
+fn shard(around: &Around<'_>, options: &Opts) -> Filled<Option<String>> {
+    let mut shards: Vec<(&str, &SmolStr)> = Vec::new();
+    for (shard, members) in options.pairs("shards") {
+        let path = format!("role.shards.{shard}");
+        for member in members.split([' ', ',']).filter(|member| !member.is_empty()) {
+            if !around.nodes.iter().any(|(name, _)| name == member) {
+                return at(path, Err(format!("there is no node {member:?}")));
+            }
+            if let Some((_, other)) = shards.iter().find(|(name, _)| *name == member) {
+                return at(path, Err(format!("{member} is already in the shard {other}")));
+            }
+            shards.push((member, shard));
+        }
+    }
+    let (own, _) = &around.nodes[around.node];
+    Ok(shards.iter().find(|(name, _)| name == own).map(|(_, shard)| shard.to_string()))
+}
+
+/// The commands of a list that are this node's; where it isn't said, they are the `usual` node's, or `each`'s.
+/// `each` says whether that means this node, too.
+fn steps<'a>(
+    around: &Around<'_>,
+    options: &'a Opts,
+    list: &str,
+    usual: &str,
+    each: bool,
+) -> Filled<Vec<(Vec<String>, &'a Opts)>> {
+    let (own, _) = &around.nodes[around.node];
+    let mut steps = Vec::new();
+    for (number, step) in options.list(list).iter().enumerate() {
+        let path = format!("{list}.{number}");
+        let run = words(around, step, "run", &format!("{path}.run"))?;
+        if run.is_empty() {
+            return Err(Problem::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `run`"));
+        }
+        let on = step.maybe_text("on").map_or(usual, SmolStr::as_str);
+        if on != "each" && !around.nodes.iter().any(|(name, _)| name == on || group(name) == on) {
+            let problem = Problem::at(format!("{path}.on"), format!("there is no node {on:?}"));
+            return Err(problem.suggest("write a node's name, such as n1, a group's, or `each`"));
+        }
+        if (each && on == "each") || on == own || on == group(own) {
+            steps.push((run, step));
+        }
+    }
+    Ok(steps)
+}
+
+fn beside(around: &Around<'_>, options: &Opts) -> Filled<Vec<(String, Vec<String>)>> {
+    let mut programs = Vec::new();
+    for (name, program) in options.groups("beside") {
+        let path = format!("beside.{name}");
+        if !is_file_name(name) || name == "attendant" {
+            let problem = Problem::at(path, format!("{name:?} can't name a program, for its log has that name"));
+            return Err(problem.suggest("use letters, digits, `-`, `_` and `.`"));
+        }
+        let command = words(around, program, "command", &format!("{path}.command"))?;
+        if command.is_empty() {
+            return Err(Problem::at(path.clone(), format!("target.{path} runs nothing")).suggest("give it `command`"));
+        }
+        programs.push((name.to_string(), command));
+    }
+    Ok(programs)
+}
+
+/// What is known of one node before it is started. Its data and its files are at `own`.
+pub(crate) fn node(nodes: &[(Host, Ipv4Addr)], node: usize, options: &Opts, own: (&str, &str)) -> Filled<Node> {
+    let here = options.text("here");
+    let around = |options| Around { nodes, node, here, port: port(options), own: Some(own) };
+    let named = group(&nodes[node].0);
+    let (serves, mut known) = match options.groups("groups").iter().find(|(group, _)| group == named) {
+        Some((group, options)) => (false, program(&around(options), options).map_err(|what| within(group, what))?),
+        None => (true, program(&around(options), options)?),
+    };
+    let around = around(options);
+    let step =
+        |(run, step): (Vec<String>, &Opts)| Step { run, again: step.flag("again"), within: step.duration("within") };
+    known.setup = steps(&around, options, "setup", &nodes[0].0, serves)?.into_iter().map(step).collect();
+    if serves {
+        known.role = options.group("role").map(|group| role(&around, group)).transpose()?;
+    }
+    Ok(known)
+}
+
+/// What is wrong with the options of a group, as something wrong with the target's.
+fn within(group: &str, problem: Problem) -> Problem {
+    let options = problem.options.iter().map(|option| format!("groups.{group}.{option}").into()).collect();
+    let message = problem.message.replace("target.", &format!("target.groups.{group}."));
+    Problem { options, message, ..problem }
+}
+
+/// What a node runs; neither its set-up nor its role.
+fn program(around: &Around<'_>, options: &Opts) -> Filled<Node> {
+    let command = words(around, options, "command", "command")?;
+    if command.is_empty() {
+        let problem = Problem::new(&["command"], "an exec target needs `command`: the program that is a node");
+        return Err(problem.suggest(
+            "write it like `command: [my-server, --listen, \"{address}:8000\"]`, or begin with `duress init exec`",
+        ));
+    }
+    let mut files = pairs(around, options, "files", "files")?;
+    for (number, template) in options.words("templates").iter().enumerate() {
+        files.push(at(format!("templates.{number}"), from_template(around, template))?);
+    }
+    if let Some((name, _)) = files.iter().find(|(name, _)| !is_file_name(name)) {
+        let problem = Problem::at(format!("files.{name}"), format!("{name:?} is no file's name"));
+        return Err(problem.suggest("use letters, digits, `-`, `_` and `.`; files have no directories"));
+    }
+    let ready = match options.group("ready") {
+        Some(group) => look(around, group, "ready")?,
+        None => None,
+    };
+    Ok(Node {
+        command,
+        prepare: steps(around, options, "prepare", "each", true)?.into_iter().map(|(run, _)| run).collect(),
+        beside: beside(around, options)?,
+        root: options.flag("root"),
+        environment: pairs(around, options, "environment", "environment")?,
+        files,
+        ready: ready.or(around.port.map(Look::Tcp)),
+        stop: stop(options),
+        setup: Vec::new(),
+        role: None,
+    })
+}
+
+/// How it is asked to end.
+fn stop(options: &Opts) -> (i32, Duration) {
+    let Some(stop) = options.group("stop") else { return (Signal::SIGTERM as i32, Duration::from_secs(10)) };
+    let signal = match stop.choice("signal") {
+        "INT" => Signal::SIGINT,
+        "QUIT" => Signal::SIGQUIT,
+        "HUP" => Signal::SIGHUP,
+        _ => Signal::SIGTERM,
+    };
+    (signal as i32, stop.duration("within"))
+}
+
+/// The nodes that clients don't ask, by group.
+pub(crate) fn groups(options: &Opts) -> Filled<Vec<Group>> {
+    let each = options.groups("groups").iter().map(|(name, group)| {
+        let fits = (2..=12).contains(&name.len()) && name.chars().all(|c| c.is_ascii_lowercase());
+        if !fits || NAMES.contains(&name.as_str()) {
+            let problem = Problem::at(format!("groups.{name}"), format!("{name:?} can't name a group of nodes"));
+            return Err(problem.suggest("use 2 to 12 small letters, and no other placeholder's name"));
+        }
+        let count = group.integer("nodes") as u16;
+        Ok(Group { name: name.clone(), prefix: name.clone(), count, serves: false, option: None })
+    });
+    each.collect()
+}
+
+/// No template is longer, in bytes.
+const LONGEST: u64 = 1 << 20;
+
+/// A file by the name of its template, with what the template says of this node. Nothing is in it where there is no
+/// scenario.
+fn from_template(around: &Around<'_>, template: &str) -> Result<(String, String), String> {
+    let path = around.fill(template)?;
+    if !Path::new(around.here).is_absolute() {
+        return Ok((path.rsplit('/').next().unwrap_or_default().to_string(), String::new()));
+    }
+    let wrong = |e: std::io::Error| format!("can't read {path}: {e}");
+    // A pipe or a terminal would wait for somebody.
+    if !Path::new(&path).metadata().map_err(wrong)?.is_file() {
+        return Err(format!("{path} is no file"));
+    }
+    let mut text = String::new();
+    File::open(&path).map_err(wrong)?.take(LONGEST).read_to_string(&mut text).map_err(wrong)?;
+    let name = Path::new(&path).file_name().unwrap_or_default().to_string_lossy().into_owned();
+    Ok((name, around.fill(&text).map_err(|what| format!("in {path}: {what}"))?))
+}
+
+fn is_file_name(name: &str) -> bool {
+    let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    !name.is_empty() && !name.starts_with('.') && name.chars().all(fits)
+}
+
+/// Names and addresses for looking at options before there are hosts.
+pub(crate) fn anywhere(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
+    groups.iter().flat_map(Group::names).map(|name| (name, Ipv4Addr::LOCALHOST)).collect()
+}

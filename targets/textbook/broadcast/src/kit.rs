@@ -1,0 +1,103 @@
+//! What the machine says of itself as a target.
+
+use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_target_api::client::Answer;
+use duress_target_api::{Asker, Protocol, Reply};
+
+use crate::{Broadcast, Config, Request, Response};
+
+/// The target.
+struct Kit;
+
+/// By which a node is asked whether it serves.
+const PING: &str = "ping";
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(2..=9, 3),
+    Opt::choice(
+        "order",
+        &[("total", "one node, n1, numbers everything"), ("fifo", "only each sender's messages keep their order")],
+        "In which order nodes carry out what was broadcast.",
+    ),
+    Opt::millis("retry_after", 10..=10_000, 100, "How long a node waits for something before it asks again."),
+    Opt::attempt_timeout(1_000),
+];
+
+impl Target for Kit {
+    fn name(&self) -> &'static str {
+        "broadcast"
+    }
+
+    fn about(&self) -> &'static str {
+        "every operation is sent to all nodes, which carry out what they receive (active replication)"
+    }
+
+    fn family(&self) -> &'static str {
+        "replication"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let total = options.choice("order") == "total";
+        let rule = match total {
+            true => {
+                Rule::costs("while n1 is down or cut off, nothing happens", "it is the one that numbers everything")
+            }
+            false => Rule::breaks(
+                "copies can end up different",
+                "two nodes carry out what two others have sent in different orders",
+            ),
+        };
+        Ok(Facts {
+            groups: vec![Group::servers(options.integer("nodes") as u16)],
+            roles: &["sequencer", "replica", "peer"],
+            has_log: total,
+            exactly_once: total,
+            attempt_timeout: options.duration("attempt_timeout"),
+            probe: PING,
+            functions: (&["append", "read", PING]).into(),
+            promises: "all nodes carry out the same operations in the same order, each before it is answered".into(),
+            assumes: if total { "n1 comes back" } else { "" }.into(),
+            rules: vec![rule],
+            ..Facts::default()
+        })
+    }
+}
+
+impl Protocol for Broadcast {
+    fn target() -> &'static dyn Target {
+        &Kit
+    }
+
+    fn config(options: &Opts, _seed: u64) -> Config {
+        Config {
+            nodes: options.integer("nodes") as u16,
+            total: options.choice("order") == "total",
+            retry_after: options.duration("retry_after"),
+            wait: options.duration("attempt_timeout") / 2,
+        }
+    }
+
+    fn request(who: Asker, op: &Op) -> Option<Request> {
+        let list = || op.key_text().cloned();
+        Some(match op.f {
+            Function::Append => Request { who, list: Some(list()?), element: Some(op.value.as_int()?) },
+            Function::Read => Request { who, list: Some(list()?), element: None },
+            _ if op.name() == PING => Request { who, list: None, element: None },
+            _ => return None,
+        })
+    }
+
+    fn reply(op: &Op, response: &Response) -> Reply {
+        let reply = match (&response.list, &op.f) {
+            (Some(list), Function::Read) => Reply::ok(Value::Vector(list.iter().copied().map(Value::Int).collect())),
+            (Some(_), _) => Reply::ok(Value::Nil),
+            (None, _) => Reply::refused(response.disposition(), "timeout"),
+        };
+        reply.by(response.node, None)
+    }
+}

@@ -1,0 +1,286 @@
+//! The machine.
+//!
+//! A **stream** is what one node has numbered, from one on. With `order: total` there is one, the sequencer's; with
+//! `order: fifo` each node has its own. Whoever is asked something hands it to the stream's owner, who writes it down and
+//! sends it to all. Everybody carries out a stream in its order, and answers his own clients when theirs have had their turn.
+//!
+//! Who has missed something asks for it. A node that was restarted asks for everything: only owners have a disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_target_api::{
+    Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status,
+};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+use crate::{Request, Response};
+
+/// Nodes say what they have carried out whenever they have come so far again.
+const TOLD_EVERY: u64 = 32;
+
+/// No more entries are sent at once to who has missed them.
+const AT_ONCE: usize = 256;
+
+/// The configuration of all nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Config {
+    /// How many there are.
+    pub nodes: u16,
+    /// Whether one node numbers everything.
+    pub total: bool,
+    /// How long a node waits for something before it asks again.
+    pub retry_after: Duration,
+    /// How long a client waits before it is told that nobody knows.
+    pub wait: Duration,
+}
+
+/// What was broadcast: which request, and who has to answer it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Entry {
+    /// The node that was asked.
+    pub by: NodeId,
+    /// The request.
+    pub request: Request,
+}
+
+/// What nodes say to each other.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Message {
+    /// To the sequencer: broadcast this.
+    Order(Entry),
+    /// These stand in the sender's stream, the first at this place.
+    Stream {
+        /// The place of the first, from zero.
+        from: u64,
+        /// The entries.
+        entries: Vec<Entry>,
+        /// How many there are in all.
+        length: u64,
+    },
+    /// What stands in your stream from this place on?
+    Missing {
+        /// The place.
+        from: u64,
+    },
+}
+
+/// The one timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Tick;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Waiting {
+    id: RequestId,
+    entry: Entry,
+    again: Duration,
+    until: Duration,
+}
+
+/// A node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Broadcast {
+    config: Config,
+    me: NodeId,
+    journal: Journal<Self>,
+    /// What this node has numbered, and which requests are in it.
+    own: Vec<Entry>,
+    numbered: BTreeSet<Asker>,
+    /// How much of each node's stream was carried out, and how much of it there is as far as anybody said.
+    seen: Vec<(u64, u64)>,
+    waiting: Vec<Waiting>,
+    lists: BTreeMap<SmolStr, Vec<i64>>,
+    done: u64,
+    digest: u64,
+    asked: Duration,
+}
+
+impl Machine for Broadcast {
+    type Config = Config;
+    type Message = Message;
+    type Record = Entry;
+    type Timer = Tick;
+    type Request = Request;
+    type Response = Response;
+
+    fn new(config: &Config, me: NodeId) -> Self {
+        Broadcast {
+            config: config.clone(),
+            me,
+            journal: Journal::default(),
+            own: Vec::new(),
+            numbered: BTreeSet::new(),
+            seen: vec![(0, 0); config.nodes.into()],
+            waiting: Vec::new(),
+            lists: BTreeMap::new(),
+            done: 0,
+            digest: 0,
+            asked: Duration::ZERO,
+        }
+    }
+
+    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+        let at = now.monotonic;
+        match input {
+            Input::Started { recovered } => {
+                for entry in recovered {
+                    self.numbered.insert(entry.request.who);
+                    self.own.push(entry.clone());
+                    self.carry_out(self.me, entry, effects);
+                }
+                self.ask_for_all(at, effects);
+                effects.observe(Observation::Status(self.status(now)));
+                effects.set_timer(Tick, self.tick_after());
+            }
+            Input::Message { from, message } => self.receive(from, message, effects),
+            Input::Timer(Tick) => {
+                self.tick(at, effects);
+                effects.set_timer(Tick, self.tick_after());
+            }
+            Input::Request { id, request } if request.list.is_none() => self.respond(id, Some(Vec::new()), effects),
+            Input::Request { id, request } => {
+                let entry = Entry { by: self.me, request };
+                let (again, until) = (at + self.config.retry_after, at + self.config.wait);
+                self.waiting.push(Waiting { id, entry: entry.clone(), again, until });
+                self.order(entry, effects);
+            }
+            Input::Durable { through } => self.journal.durable(through, effects),
+            Input::Fenced { .. } => {}
+        }
+    }
+
+    fn status(&self, _: Reading) -> Status {
+        let role = match (self.config.total, self.me == self.owner()) {
+            (true, true) => "sequencer",
+            (true, false) => "replica",
+            (false, _) => "peer",
+        };
+        let Broadcast { done: commit_index, digest, .. } = *self;
+        Status { role: Role::Own(RoleName(role)), term: 0, leader: None, commit_index, digest }
+    }
+}
+
+impl Broadcast {
+    fn tick_after(&self) -> Duration {
+        (self.config.retry_after / 4).min(Duration::from_millis(25))
+    }
+
+    fn peers(&self) -> impl Iterator<Item = NodeId> + use<> {
+        let me = self.me;
+        (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
+    }
+
+    /// In whose stream this node's requests stand.
+    fn owner(&self) -> NodeId {
+        if self.config.total { NodeId(0) } else { self.me }
+    }
+
+    fn respond(&mut self, id: RequestId, list: Option<Vec<i64>>, effects: &mut Effects<Self>) {
+        let response = Response { node: self.me, list };
+        self.journal.when_durable(Effect::Respond { id, response }, effects);
+    }
+
+    fn order(&mut self, entry: Entry, effects: &mut Effects<Self>) {
+        let owner = self.owner();
+        if owner != self.me {
+            return effects.send(owner, Message::Order(entry));
+        }
+        // It may have been asked for more than once.
+        if !self.numbered.insert(entry.request.who) {
+            return;
+        }
+        self.own.push(entry.clone());
+        self.journal.append(entry.clone(), effects);
+        let length = self.own.len() as u64;
+        let from = length - 1;
+        for to in self.peers() {
+            let message = Message::Stream { from, entries: vec![entry.clone()], length };
+            self.journal.when_durable(Effect::Send { to, message }, effects);
+        }
+        self.carry_out(self.me, entry, effects);
+    }
+
+    /// Does what comes next in a stream.
+    fn carry_out(&mut self, owner: NodeId, Entry { by, request }: Entry, effects: &mut Effects<Self>) {
+        self.seen[usize::from(owner.0)].0 += 1;
+        let Request { who, list: Some(name), element } = request else { return };
+        let list = self.lists.entry(name.clone()).or_default();
+        let read = match element {
+            Some(element) => {
+                list.push(element);
+                Vec::new()
+            }
+            None => list.clone(),
+        };
+        self.done += 1;
+        // Who has done the same in the same order has the same number.
+        self.digest = Seed(self.digest).derive(&name).decide(&[who.client, who.sequence]).bits();
+        if self.done.is_multiple_of(TOLD_EVERY) {
+            effects.observe(Observation::Committed { index: self.done, digest: self.digest });
+        }
+        if by == self.me
+            && let Some(place) = self.waiting.iter().position(|waiting| waiting.entry.request.who == who)
+        {
+            let id = self.waiting.remove(place).id;
+            self.respond(id, Some(read), effects);
+        }
+    }
+
+    fn receive(&mut self, from: NodeId, message: Message, effects: &mut Effects<Self>) {
+        match message {
+            Message::Order(entry) => self.order(entry, effects),
+            Message::Stream { from: first, entries, length } => {
+                let owner = usize::from(from.0);
+                let (done, known) = self.seen[owner];
+                self.seen[owner].1 = known.max(length);
+                if first > done {
+                    return effects.send(from, Message::Missing { from: done });
+                }
+                for entry in entries.into_iter().skip((done - first) as usize) {
+                    self.carry_out(from, entry, effects);
+                }
+                let (done, known) = self.seen[owner];
+                if done < known {
+                    effects.send(from, Message::Missing { from: done });
+                }
+            }
+            Message::Missing { from: first } => {
+                let rest = self.own.get(first as usize..).unwrap_or_default();
+                let entries: Vec<Entry> = rest.iter().take(AT_ONCE).cloned().collect();
+                if !entries.is_empty() {
+                    let message = Message::Stream { from: first, entries, length: self.own.len() as u64 };
+                    self.journal.when_durable(Effect::Send { to: from, message }, effects);
+                }
+            }
+        }
+    }
+
+    /// Asks each owner what has come after what is known.
+    fn ask_for_all(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        self.asked = at;
+        for to in self.peers().filter(|node| !self.config.total || *node == self.owner()) {
+            effects.send(to, Message::Missing { from: self.seen[usize::from(to.0)].0 });
+        }
+    }
+
+    fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
+        let (over, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(|one: &Waiting| one.until <= at);
+        self.waiting = waiting;
+        let over: Vec<Waiting> = over;
+        over.into_iter().for_each(|waiting| self.respond(waiting.id, None, effects));
+        let retry = self.config.retry_after;
+        let late = self.waiting.iter_mut().filter(|waiting| waiting.again <= at);
+        let late = late.map(|waiting| {
+            waiting.again = at + retry;
+            waiting.entry.clone()
+        });
+        for entry in late.collect::<Vec<_>>() {
+            self.order(entry, effects);
+        }
+        if at >= self.asked + retry {
+            self.ask_for_all(at, effects);
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! What copies end up as, on a network that loses nothing.
+
+use std::time::Duration;
+
+use duress_broadcast::{Broadcast, Config, Request};
+use duress_target_api::{Asker, Effect, Input, Machine, Network, Observation, RequestId};
+
+fn config(total: bool) -> Config {
+    let second = Duration::from_secs(1);
+    Config { nodes: 3, total, retry_after: second, wait: second }
+}
+
+/// Every node appends to one list at the same moment, over and over: what each says of itself at last, and how much was sent.
+fn appended(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
+    let mut network: Network<Broadcast> = Network::new(&config(total), 3);
+    network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
+    let mut sent = 0;
+    for number in 0..times {
+        let append = |node: usize| {
+            let who = Asker { client: node as u64, sequence: number + 1 };
+            let element = (number * 3) as i64 + node as i64;
+            let request = Request { who, list: Some("l".into()), element: Some(element) };
+            (node, Input::Request { id: RequestId(number), request })
+        };
+        let done = network.step((0..3).map(append));
+        sent += done.iter().filter(|(_, effect)| matches!(effect, Effect::Send { .. })).count();
+    }
+    let now = network.now();
+    let status = network.nodes.iter().map(|node| node.status(now)).map(|status| (status.commit_index, status.digest));
+    (status.collect(), sent)
+}
+
+#[test]
+fn copies_stay_the_same_in_one_order_only() {
+    let (total, sent) = appended(true, 40);
+    assert!(total.iter().all(|one| *one == total[0] && one.0 == 120), "{total:?}");
+    // Two of three are sent to the sequencer, and all by it to two others.
+    assert_eq!(sent, 40 * (2 + 3 * 2));
+    let (fifo, _) = appended(false, 40);
+    assert!(fifo.iter().all(|one| one.0 == 120) && fifo.iter().any(|one| one.1 != fifo[0].1), "{fifo:?}");
+}
+
+#[test]
+fn who_was_away_is_told_what_it_missed() {
+    let mut network: Network<Broadcast> = Network::new(&config(true), 3);
+    network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
+    network.dead.insert(2);
+    for number in 1..=300 {
+        let who = Asker { client: 1, sequence: number };
+        let request = Request { who, list: Some("l".into()), element: Some(number as i64) };
+        network.step([(1, Input::Request { id: RequestId(number), request })]);
+    }
+    network.dead.clear();
+    network.nodes[2] = Broadcast::new(&config(true), duress_target_api::NodeId(2));
+    let done = network.step([(2, Input::Started { recovered: Vec::new() })]);
+    let told = |(node, effect): &(usize, Effect<Broadcast>)| {
+        *node == 2 && matches!(effect, Effect::Observe(Observation::Committed { .. }))
+    };
+    assert_eq!(done.iter().filter(|one| told(one)).count(), 300 / 32);
+    let now = network.now();
+    let of = |node: usize| network.nodes[node].status(now).digest;
+    assert!(of(0) == of(1) && of(1) == of(2));
+}

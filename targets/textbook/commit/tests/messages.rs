@@ -1,0 +1,171 @@
+//! Commitment on a network that loses nothing: what it costs, and what a dead coordinator blocks.
+
+use std::time::Duration;
+
+use duress_commit::{Ask, Commitment, Config, Message, Record, Refusal, Request, Tick};
+use duress_target_api::{Effect, Effects, Input, Machine, Network, NodeId, RequestId};
+
+struct Cluster {
+    network: Network<Commitment>,
+    logs: Vec<Vec<Record>>,
+    sent: Vec<&'static str>,
+    answers: Vec<Result<Vec<(u64, i64)>, Refusal>>,
+}
+
+const RETRY: Duration = Duration::from_millis(100);
+
+fn config(unilateral: bool) -> Config {
+    Config { nodes: 3, unilateral, three_phases: false, retry_after: RETRY, wait: RETRY * 2 }
+}
+
+impl Cluster {
+    fn new(unilateral: bool) -> Cluster {
+        let network = Network::new(&config(unilateral), 3);
+        let mut cluster = Cluster { network, logs: vec![Vec::new(); 3], sent: Vec::new(), answers: Vec::new() };
+        (0..3).for_each(|node| cluster.step(node, Input::Started { recovered: Vec::new() }));
+        cluster
+    }
+
+    fn step(&mut self, node: usize, input: Input<Commitment>) {
+        for (node, effect) in self.network.step([(node, input)]) {
+            match effect {
+                Effect::Send { message, .. } => self.sent.push(match message {
+                    Message::Prepare { .. } => "prepare",
+                    Message::Yes { .. } | Message::No { .. } => "vote",
+                    Message::Decide { .. } => "decide",
+                    Message::Done { .. } => "done",
+                    Message::Outcome { .. } => "outcome",
+                    Message::Ready { .. } | Message::IsReady { .. } => "ready",
+                    Message::State { .. } | Message::Stands { .. } => "state",
+                }),
+                Effect::Append { record } => self.logs[node].push(record),
+                Effect::Rewrite { records } => self.logs[node] = records,
+                Effect::Respond { response, .. } => self.answers.push(response.result),
+                _ => {}
+            }
+        }
+    }
+
+    fn ask(&mut self, node: usize, ask: Ask) {
+        self.step(node, Input::Request { id: RequestId(self.answers.len() as u64), request: Request(ask) });
+    }
+
+    /// Time passes on all nodes.
+    fn pass(&mut self, time: Duration) {
+        self.network.at += time;
+        (0..3).for_each(|node| self.step(node, Input::Timer(Tick)));
+    }
+
+    /// Starts a node again with what it had on disk.
+    fn restart(&mut self, node: usize, unilateral: bool) {
+        self.network.dead.remove(&node);
+        self.network.nodes[node] = Commitment::new(&config(unilateral), NodeId(node as u16));
+        let recovered = self.logs[node].clone();
+        self.step(node, Input::Started { recovered });
+    }
+}
+
+const TRANSFER: Ask = Ask::Transfer { from: 1, to: 2, amount: 5 };
+
+fn all() -> Ask {
+    Ask::Read(vec![0, 1, 2])
+}
+
+#[test]
+fn a_transfer_costs_four_messages_for_each_who_takes_part() {
+    let mut cluster = Cluster::new(false);
+    // Accounts 1 and 2 are on n2 and n3; n1 coordinates.
+    cluster.ask(0, TRANSFER);
+    for kind in ["prepare", "vote", "decide", "done"] {
+        assert_eq!(cluster.sent.iter().filter(|sent| **sent == kind).count(), 2, "{kind}: {:?}", cluster.sent);
+    }
+    cluster.ask(2, all());
+    assert_eq!(cluster.answers, [Ok(vec![(1, 0), (2, 0)]), Ok(vec![(0, 0), (1, -5), (2, 5)])]);
+}
+
+/// Votes are in, nothing is decided, and the coordinator is dead. Returns what a read is told then, and what the accounts
+/// hold when everybody is back.
+fn blocked(unilateral: bool) -> (Result<Vec<(u64, i64)>, Refusal>, i64) {
+    let mut cluster = Cluster::new(unilateral);
+    // n3 has decided to commit, and dies before n2 hears of it.
+    cluster.network.dead = [1].into();
+    cluster.ask(2, TRANSFER);
+    cluster.network.dead.clear();
+    cluster.pass(RETRY);
+    cluster.answers.clear();
+    cluster.sent.clear();
+    cluster.ask(0, all());
+    let told = cluster.answers.remove(0);
+    cluster.pass(RETRY * 5);
+    let sum = |cluster: &Cluster| match cluster.answers.last() {
+        Some(Ok(held)) => held.iter().map(|(_, balance)| balance).sum(),
+        other => panic!("{other:?}"),
+    };
+    cluster.ask(0, all());
+    (told, sum(&cluster))
+}
+
+#[test]
+fn nothing_is_lost_when_votes_are_late() {
+    let (told, sum) = blocked(false);
+    assert!(told.is_ok(), "{told:?}");
+    assert_eq!(sum, 0);
+}
+
+#[test]
+fn a_dead_coordinator_blocks_until_it_is_back_unless_somebody_gives_up() {
+    for (unilateral, expected) in [(false, 0), (true, 5)] {
+        let mut cluster = Cluster::new(unilateral);
+        // n1 and n2 vote; n1, which coordinates and has account 0, dies as soon as it has decided: n2 never hears.
+        let now = cluster.network.now();
+        let mut effects = Effects::default();
+        let ask = Request(Ask::Transfer { from: 1, to: 0, amount: 5 });
+        cluster.network.nodes[0].step(Input::Request { id: RequestId(9), request: ask }, now, &mut effects);
+        let mut prepare = None;
+        for effect in effects.drain() {
+            match effect {
+                Effect::Append { record } => cluster.logs[0].push(record),
+                Effect::Send { message, .. } => prepare = Some(message),
+                _ => {}
+            }
+        }
+        // What it sends waits for its disk.
+        cluster.network.nodes[0].step(Input::Durable { through: u64::MAX }, now, &mut effects);
+        for effect in effects.drain() {
+            if let Effect::Send { message, .. } = effect {
+                prepare = Some(message);
+            }
+        }
+        let Some(Message::Prepare { transaction, steps, settled, parts }) = prepare else { panic!("{prepare:?}") };
+        cluster.network.dead = [0].into();
+        let held = steps.iter().map(|step| (step.account, 0)).collect();
+        cluster.step(
+            1,
+            Input::Message { from: NodeId(0), message: Message::Prepare { transaction, steps, settled, parts } },
+        );
+        cluster.network.nodes[0].step(
+            Input::Message { from: NodeId(1), message: Message::Yes { transaction, held } },
+            now,
+            &mut effects,
+        );
+        for effect in effects.drain() {
+            if let Effect::Append { record } = effect {
+                cluster.logs[0].push(record);
+            }
+        }
+        cluster.answers.clear();
+        cluster.ask(2, Ask::Read(vec![1]));
+        assert_eq!(cluster.answers.pop(), Some(Err(Refusal::Locked)), "n2 has promised");
+        cluster.pass(RETRY);
+        cluster.pass(RETRY * 4);
+        cluster.ask(2, Ask::Read(vec![1]));
+        assert_eq!(cluster.answers.pop().unwrap().is_ok(), unilateral, "n2 keeps its promise, or doesn't");
+        cluster.restart(0, unilateral);
+        cluster.pass(RETRY * 2);
+        cluster.pass(RETRY * 2);
+        cluster.answers.clear();
+        cluster.ask(2, all());
+        let sum: i64 = cluster.answers[0].as_ref().unwrap().iter().map(|(_, balance)| balance).sum();
+        assert_eq!(sum, expected, "unilateral: {unilateral}");
+    }
+}

@@ -1,0 +1,82 @@
+//! Agreement by votes and coins: the machine, and what it says of itself as a target.
+
+mod machine;
+
+use duress_core::history::Op;
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_target_api::{Asker, Protocol, Reply};
+
+pub use machine::{BenOr, Config, Message, Say, Tick};
+
+use crate::api::{Request, Response, facts};
+
+/// The target.
+pub struct Kit;
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(2..=9, 4),
+    Opt::flag("coin", true, "Whether a node that sees no majority tosses a coin. Otherwise it keeps its preference."),
+    Opt::millis("retry_after", 10..=10_000, 100, "How long a node waits for others before it repeats itself."),
+    Opt::attempt_timeout(1_000),
+];
+
+impl Target for Kit {
+    fn name(&self) -> &'static str {
+        "ben-or"
+    }
+
+    fn about(&self) -> &'static str {
+        "nodes agree on 0 or 1 in rounds of votes, and toss coins where they are split"
+    }
+
+    fn family(&self) -> &'static str {
+        "agreement"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let nodes = options.integer("nodes") as u16;
+        let mut rules = Vec::new();
+        if !options.flag("coin") {
+            rules.push(Rule::costs(
+                "nodes that are split evenly may never decide",
+                "nothing makes them change their minds",
+            ));
+        }
+        Ok(Facts {
+            groups: vec![Group::servers(nodes)],
+            roles: &["voter"],
+            quorum: Some(nodes / 2 + 1).filter(|_| options.flag("coin")),
+            assumes: "values are 0 and 1".into(),
+            rules,
+            ..facts(options)
+        })
+    }
+}
+
+impl Protocol for BenOr {
+    fn target() -> &'static dyn Target {
+        &Kit
+    }
+
+    fn config(options: &Opts, seed: u64) -> Config {
+        Config {
+            nodes: options.integer("nodes") as u16,
+            coin: options.flag("coin"),
+            seed,
+            retry_after: options.duration("retry_after"),
+            wait: options.duration("attempt_timeout") / 2,
+        }
+    }
+
+    fn request(_who: Asker, op: &Op) -> Option<Request> {
+        Request::of(op).filter(|request| !matches!(request, Request::Propose { value, .. } if *value & 1 != *value))
+    }
+
+    fn reply(op: &Op, response: &Response) -> Reply {
+        response.reply(op)
+    }
+}

@@ -1,0 +1,102 @@
+//! Agreement by quorums that liars can't split: the machine, and what it says of itself as a target.
+
+mod machine;
+
+use duress_core::history::Op;
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_target_api::{Asker, Protocol, Reply};
+
+pub use machine::{Config, Message, Order, Pbft, Prepared, Record, Say, Stand, Tick};
+
+use crate::api::{Request, Response, facts, with_traitors};
+
+/// The target.
+pub struct Kit;
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(2..=9, 4),
+    Opt::integer("traitors", 0..=8, 1, "How many nodes lie: the last ones. They serve no clients."),
+    Opt::flag(
+        "commit",
+        true,
+        "Whether something is decided only when a quorum knows that a quorum was told the same. Otherwise the next primary may not hear of it.",
+    ),
+    Opt::millis(
+        "retry_after",
+        10..=10_000,
+        100,
+        "How long a node waits for others before it repeats itself. A primary has twice as long, the next one four times, and so on.",
+    ),
+    Opt::attempt_timeout(2_000),
+];
+
+impl Target for Kit {
+    fn name(&self) -> &'static str {
+        "pbft"
+    }
+
+    fn about(&self) -> &'static str {
+        "nodes of which less than a third lie agree, however late messages are (practical Byzantine fault tolerance)"
+    }
+
+    fn family(&self) -> &'static str {
+        "agreement"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let (nodes, traitors) = with_traitors(options)?;
+        let mut rules = Vec::new();
+        if nodes <= 3 * traitors {
+            rules.push(Rule::breaks(
+                "loyal nodes can decide on different things",
+                "more than two thirds of all have to be loyal: otherwise two quorums may have nobody but liars in common",
+            ));
+        }
+        if !options.flag("commit") {
+            rules.push(Rule::breaks(
+                "two values can be decided on for one thing",
+                "who was told the same by a quorum acts on it before anybody knows that it did, and the next primary asks others",
+            ));
+        }
+        Ok(Facts {
+            groups: vec![Group::servers(nodes)],
+            roles: &["loyal", "traitor"],
+            // Liars help nobody.
+            quorum: Some(machine::quorum(nodes) as u16).filter(|_| traitors == 0 && options.flag("commit")),
+            liars: (nodes.saturating_sub(1) / 3).saturating_sub(traitors),
+            promises: "loyal nodes all decide on the same, and it is what somebody proposed, or nothing".into(),
+            assumes: "less than a third of all nodes lie".into(),
+            rules,
+            ..facts(options)
+        })
+    }
+}
+
+impl Protocol for Pbft {
+    fn target() -> &'static dyn Target {
+        &Kit
+    }
+
+    fn config(options: &Opts, seed: u64) -> Config {
+        Config {
+            nodes: options.integer("nodes") as u16,
+            traitors: options.integer("traitors") as u16,
+            commit: options.flag("commit"),
+            seed,
+            retry_after: options.duration("retry_after"),
+            wait: options.duration("attempt_timeout") / 2,
+        }
+    }
+
+    fn request(_who: Asker, op: &Op) -> Option<Request> {
+        Request::of(op)
+    }
+
+    fn reply(op: &Op, response: &Response) -> Reply {
+        response.reply(op)
+    }
+}

@@ -1,0 +1,143 @@
+//! The machine: E. A. Akkoyunlu, K. Ekanadham and R. V. Huber, "Some Constraints and Tradeoffs in the Design of Network
+//! Communications" (1975); the story with generals is J. Gray's (1978).
+//!
+//! Two armies win only together. One general proposes to attack, the other says yes, the first that he has heard so, and so
+//! on, as often as was agreed; who has received all that he was to receive attacks. Whoever sends the last message can't
+//! know whether it arrived. If it was lost one of them goes alone, however many there are: for if that message were not
+//! needed, one could leave it out, and then the one before it, until none is left.
+//!
+//! Sending each message several times makes it rarer, and never impossible.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status};
+use serde::{Deserialize, Serialize};
+
+use crate::api::{Refusal, Request, Response, Thing};
+use crate::waiting::Waiting;
+
+/// The configuration of both.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Config {
+    /// How many acknowledgements follow the proposal.
+    pub acknowledgements: u32,
+    /// How often each message is sent.
+    pub copies: u32,
+    /// After which time a general who has not heard all stays where he is.
+    pub patience: Duration,
+}
+
+/// What they say to each other.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Message {
+    /// About what.
+    pub thing: Thing,
+    /// The proposal.
+    pub value: i64,
+    /// Which message this is: zero is the proposal, the others acknowledge the one before them.
+    pub number: u32,
+}
+
+/// The one timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Tick;
+
+/// A general.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct TwoGenerals {
+    config: Config,
+    me: NodeId,
+    waiting: Waiting,
+    /// Until when each thing is open.
+    open: BTreeMap<Thing, Duration>,
+    decided: BTreeMap<Thing, Option<i64>>,
+}
+
+impl Machine for TwoGenerals {
+    type Config = Config;
+    type Message = Message;
+    type Record = ();
+    type Timer = Tick;
+    type Request = Request;
+    type Response = Response;
+
+    fn new(config: &Config, me: NodeId) -> Self {
+        let (waiting, open, decided) = (Waiting::default(), BTreeMap::new(), BTreeMap::new());
+        TwoGenerals { config: config.clone(), me, waiting, open, decided }
+    }
+
+    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>) {
+        let at = now.monotonic;
+        match input {
+            Input::Started { .. } => {
+                effects.observe(Observation::Status(self.status(now)));
+                effects.set_timer(Tick, self.config.patience / 8);
+            }
+            Input::Message { message: Message { thing, value, number }, .. } => {
+                self.open.entry(thing.clone()).or_insert(at + self.config.patience);
+                if self.decided.contains_key(&thing) {
+                    return;
+                }
+                let last = self.config.acknowledgements;
+                if number < last {
+                    self.say(&thing, value, number + 1, effects);
+                }
+                // It is the last that this one was to receive.
+                if number + 1 >= last {
+                    self.decide(thing, Some(value), effects);
+                }
+            }
+            Input::Timer(Tick) => {
+                let over = self.open.iter().filter(|(_, until)| **until <= at).map(|(thing, _)| thing.clone());
+                for thing in over.collect::<Vec<_>>() {
+                    self.open.remove(&thing);
+                    if !self.decided.contains_key(&thing) {
+                        self.decide(thing, None, effects);
+                    }
+                }
+                effects.set_timer(Tick, self.config.patience / 8);
+            }
+            Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
+            Input::Request { id, request: Request::Propose { thing, value } } => match self.decided.get(&thing) {
+                Some(order) => self.respond(id, Ok(*order), effects),
+                None => {
+                    self.waiting.add(id, &thing, Duration::MAX);
+                    let new = !self.open.contains_key(&thing);
+                    self.open.entry(thing.clone()).or_insert(at + self.config.patience);
+                    // Only the first one proposes; the other knows what it hears.
+                    if new && self.me == NodeId(0) {
+                        self.say(&thing, value, 0, effects);
+                        if self.config.acknowledgements == 0 {
+                            self.decide(thing, Some(value), effects);
+                        }
+                    }
+                }
+            },
+            Input::Durable { .. } | Input::Fenced { .. } => {}
+        }
+    }
+
+    fn status(&self, _: Reading) -> Status {
+        Status::of(Role::Own(RoleName("general")))
+    }
+}
+
+impl TwoGenerals {
+    fn respond(&mut self, id: RequestId, result: Result<Option<i64>, Refusal>, effects: &mut Effects<Self>) {
+        effects.respond(id, Response { node: self.me, result });
+    }
+
+    fn say(&mut self, thing: &Thing, value: i64, number: u32, effects: &mut Effects<Self>) {
+        for _ in 0..self.config.copies {
+            effects.send(NodeId(1 - self.me.0), Message { thing: thing.clone(), value, number });
+        }
+    }
+
+    fn decide(&mut self, thing: Thing, order: Option<i64>, effects: &mut Effects<Self>) {
+        for id in self.waiting.of(&thing) {
+            self.respond(id, Ok(order), effects);
+        }
+        self.decided.insert(thing, order);
+    }
+}

@@ -1,0 +1,113 @@
+//! What M. J. Fischer, N. A. Lynch and M. S. Paterson have shown (1985), done to [`ben_or`]: whoever chooses which message
+//! arrives next can keep nodes from deciding, unless they toss coins.
+//!
+//! Machines are pure, so the adversary tries each message on a copy of its receiver. One by which that node would come
+//! closer to a decision has to wait for as long as there is any other; in the end everything arrives.
+
+use std::path::Path;
+use std::time::Duration;
+
+use duress_consensus::api::Request;
+use duress_consensus::ben_or::{BenOr, Config, Message, Say};
+use duress_core::seed::Seed;
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
+
+/// How many vote. Three of them are for 0, so that 0 would be decided at once.
+const NODES: u16 = 4;
+/// Nobody waits for longer than that.
+const ROUNDS: u32 = 12;
+/// How many votes there are for each figure.
+const VOTES: u64 = 400;
+
+/// Who chooses which message comes next.
+#[derive(Clone, Copy)]
+enum Order {
+    Chance,
+    Adversary,
+}
+
+type Sent = (NodeId, NodeId, Message);
+
+fn step(node: &mut BenOr, input: Input<BenOr>) -> Vec<(NodeId, Message)> {
+    let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+    let mut effects = Effects::default();
+    node.step(input, now, &mut effects);
+    // Its disk takes no time.
+    node.step(Input::Durable { through: u64::MAX }, now, &mut effects);
+    let sent = |effect| if let Effect::Send { to, message } = effect { Some((to, message)) } else { None };
+    effects.drain().filter_map(sent).collect()
+}
+
+/// The round in which somebody decides, if it is not too late.
+fn decided(coin: bool, order: Order, seed: u64) -> Option<u32> {
+    let config = Config { nodes: NODES, coin, seed, retry_after: Duration::MAX, wait: Duration::from_secs(1) };
+    let mut nodes: Vec<BenOr> = (0..NODES).map(|node| BenOr::new(&config, NodeId(node))).collect();
+    let mut under_way: Vec<Sent> = Vec::new();
+    let send = |from, sent: Vec<(NodeId, Message)>| sent.into_iter().map(move |(to, message)| (from, to, message));
+    for (number, node) in (0..).zip(&mut nodes) {
+        let request = Request::Propose { thing: "d0".into(), value: i64::from(number == NODES - 1) };
+        under_way.extend(send(NodeId(number), step(node, Input::Request { id: RequestId(0), request })));
+    }
+    for turn in 0.. {
+        let input = |(from, _, message): &Sent| Input::Message { from: *from, message: message.clone() };
+        let decides = |sent: &Sent| {
+            let said = step(&mut nodes[usize::from(sent.1.0)].clone(), input(sent));
+            said.iter().any(|(_, message)| BenOr::decides(message))
+        };
+        let any = Seed(seed).derive("order").decide(&[turn]).below(under_way.len() as u64) as usize;
+        let next = match order {
+            Order::Chance => any,
+            Order::Adversary => under_way.iter().position(|sent| !decides(sent)).unwrap_or(any),
+        };
+        let sent = under_way.remove(next);
+        let said = step(&mut nodes[usize::from(sent.1.0)], input(&sent));
+        for (_, message) in &said {
+            match message.say {
+                Say::Decided(_) => return Some(message.round),
+                _ if message.round > ROUNDS => return None,
+                _ => {}
+            }
+        }
+        under_way.extend(send(sent.1, said));
+    }
+    None
+}
+
+/// The share of votes that are open after each round, in percent.
+fn open(coin: bool, order: Order) -> Vec<f64> {
+    let decided: Vec<Option<u32>> = (0..VOTES).map(|seed| decided(coin, order, seed)).collect();
+    let open = |round| decided.iter().filter(|decided| decided.is_none_or(|when| when > round)).count();
+    (1..=ROUNDS).map(|round| open(round) as f64 * 100.0 / VOTES as f64).collect()
+}
+
+#[test]
+fn only_a_coin_beats_an_adversary() {
+    let bare = open(false, Order::Adversary);
+    assert!(bare.iter().all(|open| *open == 100.0), "{bare:?}");
+    let tossed = open(true, Order::Adversary);
+    // All coins have to fall the same way: otherwise everybody can be shown one that didn't.
+    for (round, open) in (1..).zip(&tossed) {
+        let expected = (1.0 - 0.5f64.powi(i32::from(NODES) - 1)).powi(round - 1) * 100.0;
+        let error = (expected * (100.0 - expected) / VOTES as f64).sqrt();
+        assert!((open - expected).abs() <= 4.0 * error, "round {round}: {open} %, and not {expected} %");
+    }
+    let fair = open(false, Order::Chance);
+
+    let shown = [1, 2, 3, 4, 6, 8, 12];
+    let row = |name: &str, open: &[f64]| {
+        let cells: String = shown.iter().map(|round| format!(" {:.0} % |", open[round - 1])).collect();
+        format!("| {name} |{cells}\n")
+    };
+    let head: String = shown.iter().map(|round| format!(" {round} |")).collect();
+    let table = format!("| undecided after round |{head}\n|---|{}\n", "---|".repeat(shown.len()))
+        + &row("without a coin, messages come by chance", &fair)
+        + &row("without a coin, an adversary chooses", &bare)
+        + &row("with a coin, an adversary chooses", &tossed);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/targets.md");
+    let written = std::fs::read_to_string(&file).unwrap();
+    let fresh = duress_core::plugin::docs::filled(&written, "adversary", &table).expect("the marks of the table");
+    if std::env::var_os("DURESS_WRITE_DOCS").is_some() {
+        return std::fs::write(file, fresh).unwrap();
+    }
+    assert!(written == fresh, "{} is not fresh: run this test with DURESS_WRITE_DOCS=1", file.display());
+}

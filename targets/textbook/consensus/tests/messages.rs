@@ -1,0 +1,284 @@
+//! What is said on a network that loses nothing: how much, and with what result.
+
+use std::time::Duration;
+
+use duress_consensus::api::{Request, Response};
+use duress_consensus::{ben_or, generals, pbft, synod, two_generals};
+use duress_core::seed::Seed;
+use duress_target_api::{Effect, Effects, Input, Machine, Network, NodeId, Reading, RequestId};
+
+/// Nodes that were started and are asked about a thing.
+struct Cluster<M: Machine>(Network<M>);
+
+impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
+    fn new(config: &M::Config, nodes: u16) -> Cluster<M> {
+        let mut network = Network::new(config, nodes);
+        network.step((0..nodes.into()).map(|node| (node, Input::Started { recovered: Vec::new() })));
+        Cluster(network)
+    }
+
+    /// Proposals of nodes for a thing, all at once: what came of it.
+    fn propose(&mut self, thing: &str, proposals: &[(usize, i64)]) -> Vec<(usize, Effect<M>)> {
+        let input = |(node, value): &(usize, i64)| {
+            let request = Request::Propose { thing: thing.into(), value: *value };
+            (*node, Input::Request { id: RequestId(*node as u64), request })
+        };
+        self.0.step(proposals.iter().map(input).collect::<Vec<_>>())
+    }
+
+    /// Time passes.
+    fn later(&mut self, time: Duration, timer: M::Timer) -> Vec<(usize, Effect<M>)> {
+        self.0.at += time;
+        self.0.step((0..self.0.nodes.len()).map(|node| (node, Input::Timer(timer))).collect::<Vec<_>>())
+    }
+}
+
+/// Who was told what.
+fn told<M: Machine<Response = Response>>(done: &[(usize, Effect<M>)]) -> Vec<(usize, Option<i64>)> {
+    let answer = |(node, effect): &(usize, Effect<M>)| match effect {
+        Effect::Respond { response, .. } => response.result.ok().map(|order| (*node, order)),
+        _ => None,
+    };
+    let mut told: Vec<_> = done.iter().filter_map(answer).collect();
+    told.sort_unstable();
+    told
+}
+
+fn sent<M: Machine>(done: &[(usize, Effect<M>)]) -> usize {
+    done.iter().filter(|(_, effect)| matches!(effect, Effect::Send { .. })).count()
+}
+
+const ROUND: Duration = Duration::from_millis(100);
+
+fn generals(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Cluster<generals::Generals> {
+    Cluster::new(&generals::Config { nodes, traitors, signed, rounds, round: ROUND, wait: ROUND * 100 }, nodes)
+}
+
+/// What loyal nodes do about each of some things, whose commanders are all nodes in turn.
+fn obeyed(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Vec<Vec<Option<i64>>> {
+    let mut cluster = generals(nodes, traitors, signed, rounds);
+    let loyal = usize::from(nodes - traitors);
+    let about = |number| {
+        let mut done = cluster.propose(&format!("d{number}"), &(0..loyal).map(|node| (node, 7)).collect::<Vec<_>>());
+        done.extend(cluster.later(ROUND * u32::from(rounds + 1), generals::Tick));
+        let told = told(&done);
+        assert_eq!(told.len(), loyal, "{told:?} of d{number}");
+        told.into_iter().map(|(_, order)| order).collect()
+    };
+    (0..nodes).map(about).collect()
+}
+
+fn agree(told: &[Vec<Option<i64>>]) -> bool {
+    told.iter().all(|orders| orders.windows(2).all(|pair| pair[0] == pair[1]))
+}
+
+#[test]
+fn oral_messages_are_as_many_as_the_paper_says() {
+    // With m = 0 each node hears once; each round more has everybody pass on what he has heard to whoever has not.
+    for (nodes, rounds, messages) in [(4, 1, 3), (4, 2, 9), (7, 3, 156)] {
+        let done = generals(nodes, 0, false, rounds).propose("d0", &[(0, 7)]);
+        assert_eq!(sent(&done), messages, "{nodes} nodes, {rounds} rounds");
+    }
+}
+
+#[test]
+fn loyal_generals_obey_one_order_if_more_than_two_thirds_are_loyal() {
+    for (nodes, traitors) in [(4, 0), (4, 1), (5, 1), (7, 2)] {
+        let told = obeyed(nodes, traitors, false, traitors + 1);
+        assert!(agree(&told), "{nodes} with {traitors}: {told:?}");
+        // A loyal commander is obeyed.
+        for orders in &told[..usize::from(nodes - traitors)] {
+            assert!(orders.iter().all(|order| *order == Some(7)), "{nodes} with {traitors}: {told:?}");
+        }
+    }
+    assert!(!agree(&obeyed(3, 1, false, 2)));
+    assert!(!agree(&obeyed(6, 2, false, 3)));
+}
+
+#[test]
+fn with_signatures_one_round_more_than_liars_is_enough_and_needed() {
+    for (nodes, traitors) in [(3, 1), (4, 2), (6, 3)] {
+        let told = obeyed(nodes, traitors, true, traitors + 1);
+        assert!(agree(&told), "{nodes} with {traitors}: {told:?}");
+    }
+    assert!(!agree(&obeyed(3, 1, true, 1)));
+}
+
+/// Once the first round began before the commander's disk had answered, and he alone obeyed.
+#[test]
+fn a_slow_disk_takes_no_time_from_a_round() {
+    let mut cluster = generals(4, 1, false, 2);
+    let mut effects = Effects::default();
+    let (now, request) = (cluster.0.now(), Request::Propose { thing: "d0".into(), value: 7 });
+    cluster.0.nodes[0].step(Input::Request { id: RequestId(0), request }, now, &mut effects);
+    assert!(effects.drain().all(|effect| matches!(effect, Effect::Append { .. } | Effect::Sync)));
+    let mut done = cluster.later(ROUND * 10, generals::Tick);
+    done.extend(cluster.0.step([(0, Input::Durable { through: 1 })]));
+    done.extend(cluster.propose("d0", &[(1, 8), (2, 9)]));
+    done.extend(cluster.later(ROUND * 3, generals::Tick));
+    assert_eq!(told(&done), [0, 1, 2].map(|node| (node, Some(7))));
+}
+
+fn pbft(nodes: u16, traitors: u16, seed: u64) -> Cluster<pbft::Pbft> {
+    let config = pbft::Config { nodes, traitors, commit: true, seed, retry_after: ROUND, wait: ROUND * 10_000 };
+    Cluster::new(&config, nodes)
+}
+
+/// What loyal nodes are told about a thing for which each has a proposal of its own, once all of them are or it takes too long.
+fn settled(cluster: &mut Cluster<pbft::Pbft>, thing: &str, loyal: &[usize]) -> Vec<Option<i64>> {
+    let proposals: Vec<(usize, i64)> = loyal.iter().map(|node| (*node, *node as i64)).collect();
+    let mut done = cluster.propose(thing, &proposals);
+    for _ in 0..200 {
+        if told(&done).len() == loyal.len() {
+            break;
+        }
+        done.extend(cluster.later(ROUND / 4, pbft::Tick));
+    }
+    told(&done).into_iter().map(|(_, order)| order).collect()
+}
+
+#[test]
+fn a_quorum_of_quorums_costs_as_many_messages_as_the_paper_has() {
+    // The primary tells all others; they tell everybody; and then everybody does.
+    for nodes in [4, 7] {
+        let done = pbft(nodes, 0, 1).propose("d0", &[(0, 7)]);
+        assert_eq!(told(&done), [(0, Some(7))]);
+        let others = usize::from(nodes - 1);
+        assert_eq!(sent(&done), others + others * others + others * (others + 1), "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_silent_primary_is_replaced() {
+    let mut cluster = pbft(4, 0, 1);
+    cluster.0.dead = [0].into();
+    assert_eq!(settled(&mut cluster, "d0", &[2, 3]), [Some(2), Some(2)]);
+    // It hears of it when it is back, and proposes in vain.
+    cluster.0.dead.clear();
+    assert_eq!(settled(&mut cluster, "d0", &[0, 1, 2, 3]), [Some(2); 4]);
+}
+
+#[test]
+fn liars_split_nodes_only_if_they_are_a_third() {
+    let told = |nodes: u16, traitors, seed| -> Vec<Vec<Option<i64>>> {
+        let loyal: Vec<usize> = (0..usize::from(nodes - traitors)).collect();
+        let mut cluster = pbft(nodes, traitors, seed);
+        (0..nodes).map(|n| settled(&mut cluster, &format!("d{n}"), &loyal)).collect()
+    };
+    for (nodes, traitors) in [(4, 1), (5, 1), (7, 2)] {
+        for seed in 0..50 {
+            let told = told(nodes, traitors, seed);
+            let all = told.iter().all(|told| told.len() == usize::from(nodes - traitors));
+            assert!(all && agree(&told), "{nodes} with {traitors}, seed {seed}: {told:?}");
+        }
+    }
+    for (nodes, traitors) in [(3, 1), (4, 2), (7, 3)] {
+        let split = (0..50).filter(|seed| !agree(&told(nodes, traitors, *seed))).count();
+        assert!(split > 5, "{nodes} with {traitors}: {split} of 50");
+    }
+}
+
+#[test]
+fn a_vote_takes_two_rounds_of_messages_to_everybody() {
+    let config = ben_or::Config { nodes: 4, coin: false, seed: 1, retry_after: ROUND, wait: ROUND * 100 };
+    let mut cluster: Cluster<ben_or::BenOr> = Cluster::new(&config, 4);
+    let done = cluster.propose("d0", &[(0, 1), (1, 1), (2, 1), (3, 1)]);
+    assert_eq!(told(&done), [0, 1, 2, 3].map(|node| (node, Some(1))));
+    let votes = |(_, effect): &&(usize, Effect<ben_or::BenOr>)| match effect {
+        Effect::Send { message, .. } => message.asks && !matches!(message.say, ben_or::Say::Decided(_)),
+        _ => false,
+    };
+    assert_eq!(done.iter().filter(votes).count(), 4 * 3 * 2);
+}
+
+#[test]
+fn a_split_vote_is_decided_by_coins_and_never_without() {
+    for coin in [true, false] {
+        let config = ben_or::Config { nodes: 4, coin, seed: 1, retry_after: ROUND, wait: ROUND * 1000 };
+        let mut cluster: Cluster<ben_or::BenOr> = Cluster::new(&config, 4);
+        // What is lost is said again; the order in which it comes is the same each time.
+        let mut done = cluster.propose("d0", &[(0, 0), (1, 1), (2, 0), (3, 1)]);
+        for _ in 0..100 {
+            if told(&done).len() == 4 || sent(&done) > 20_000 {
+                break;
+            }
+            done.extend(cluster.later(ROUND, ben_or::Tick));
+        }
+        let told = told(&done);
+        assert_eq!(told.len(), if coin { 4 } else { 0 }, "{told:?}");
+        assert!(told.windows(2).all(|pair| pair[0].1 == pair[1].1), "{told:?}");
+    }
+}
+
+#[test]
+fn proposers_agree_on_what_was_accepted_first() {
+    let config = synod::Config {
+        proposers: 2,
+        acceptors: 3,
+        learners: 1,
+        durable: true,
+        back_off: true,
+        retry_after: ROUND,
+        wait: ROUND * 100,
+    };
+    let mut cluster: Cluster<synod::Synod> = Cluster::new(&config, 6);
+    let done = cluster.propose("d0", &[(0, 5)]);
+    assert_eq!(told(&done), [(0, Some(5))]);
+    // Prepare, promise, accept: three each; three acceptances, and what is decided to both, once for each beyond a majority.
+    assert_eq!(sent(&done), 3 + 3 + 3 + 3 + 2 * 2);
+    // The other one asks later, with a proposal of its own.
+    assert_eq!(told(&cluster.propose("d0", &[(1, 6)])), [(1, Some(5))]);
+}
+
+#[test]
+fn two_generals_go_together_unless_the_last_message_is_lost() {
+    for acknowledgements in 0..=10 {
+        let config = two_generals::Config { acknowledgements, copies: 1, patience: ROUND };
+        let mut cluster: Cluster<two_generals::TwoGenerals> = Cluster::new(&config, 2);
+        let done = cluster.propose("d0", &[(0, 7), (1, 7)]);
+        assert_eq!(told(&done), [(0, Some(7)), (1, Some(7))], "{acknowledgements}");
+        assert_eq!(sent(&done), acknowledgements as usize + 1);
+    }
+}
+
+/// One goes alone if the last message is lost and all before it have arrived; copies make that rare.
+#[test]
+fn copies_make_it_rare_that_one_general_goes_alone_and_never_impossible() {
+    const TRIES: u64 = 4_000;
+    const LOST: f64 = 0.5;
+    for (acknowledgements, copies) in [(0, 1), (0, 2), (0, 4), (1, 2), (2, 1), (2, 3)] {
+        let config = two_generals::Config { acknowledgements, copies, patience: ROUND };
+        let alone = |seed: &u64| {
+            let mut nodes = [0, 1].map(|node| two_generals::TwoGenerals::new(&config, NodeId(node)));
+            let mut goes = [false; 2];
+            let ask = |_| Request::Propose { thing: "d0".into(), value: 7 };
+            let mut todo: Vec<(usize, Input<two_generals::TwoGenerals>)> =
+                [1, 0].map(|node| (node, Input::Request { id: RequestId(0), request: ask(node) })).into();
+            let mut sent = 0;
+            while let Some((node, input)) = todo.pop() {
+                let mut effects = Effects::default();
+                let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+                nodes[node].step(input, now, &mut effects);
+                for effect in effects.drain() {
+                    match effect {
+                        Effect::Send { to, message } => {
+                            sent += 1;
+                            if !Seed(*seed).decide(&[sent]).chance(LOST) {
+                                todo.push((to.0.into(), Input::Message { from: NodeId(node as u16), message }));
+                            }
+                        }
+                        Effect::Respond { .. } => goes[node] = true,
+                        _ => {}
+                    }
+                }
+            }
+            goes[0] != goes[1]
+        };
+        let share = (0..TRIES).filter(alone).count() as f64 / TRIES as f64;
+        // All copies of one message are lost.
+        let lost = LOST.powi(copies as i32);
+        let expected = (1.0 - lost).powi(acknowledgements as i32) * lost;
+        let error = (expected * (1.0 - expected) / TRIES as f64).sqrt();
+        assert!((share - expected).abs() < 4.0 * error, "{acknowledgements}, {copies} copies: {share}, not {expected}");
+    }
+}

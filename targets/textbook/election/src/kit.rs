@@ -1,0 +1,143 @@
+//! What the machine says of itself as a target.
+
+use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
+use duress_core::seed::{Seed, shuffled};
+use duress_target_api::client::Answer;
+use duress_target_api::{Asker, NodeId, Protocol, Reply};
+use smol_str::SmolStr;
+
+use crate::{Ask, By, Config, Election, Request, Response};
+
+/// The target.
+struct Kit;
+
+/// By which a node is asked whether it serves.
+const PING: &str = "ping";
+
+/// Each asks each before it.
+const MOST_BULLIES: u16 = 128;
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(2..=1_024, 5),
+    Opt::choice(
+        "by",
+        &[
+            ("bully", "whoever gets no answer from those with higher numbers"),
+            ("ring", "whose number comes back round a ring"),
+        ],
+        "How the leader is chosen.",
+    ),
+    Opt::choice(
+        "order",
+        &[("falling", "each after the next higher one, which costs most"), ("random", "drawn from the seed")],
+        "How nodes stand on a `ring`.",
+    ),
+    Opt::flag(
+        "votes",
+        true,
+        "Whether a leader needs a majority, for its term and for each number. Without that, two can lead at once.",
+    ),
+    Opt::millis(
+        "timeout",
+        20..=60_000,
+        300,
+        "How long a node hears nothing of the leader before it takes it for dead.",
+    ),
+    Opt::attempt_timeout(500),
+];
+
+impl Target for Kit {
+    fn name(&self) -> &'static str {
+        "election"
+    }
+
+    fn about(&self) -> &'static str {
+        "a leader elected by the bully algorithm or round a ring, who hands out numbers"
+    }
+
+    fn family(&self) -> &'static str {
+        "elections"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));
+        if options.choice("by") == "bully" && nodes > MOST_BULLIES {
+            let message = format!("{nodes} bullies send each other more messages than can be simulated");
+            return Err(Problem::new(&["nodes", "by"], message).suggest("have 128 at most, or elect round a `ring`"));
+        }
+        let mut rules = Vec::new();
+        if !votes {
+            rules.push(Rule::breaks(
+                "two nodes can lead at once",
+                "silence is taken for death, and a node that is cut off, slow or asleep is only silent",
+            ));
+        }
+        Ok(Facts {
+            groups: vec![Group::servers(nodes)],
+            leads: true,
+            elects: true,
+            roles: &["leader", "candidate", "follower"],
+            quorum: Some(nodes / 2 + 1).filter(|_| votes),
+            sticky: true,
+            attempt_timeout: options.duration("attempt_timeout"),
+            notice: options.duration("timeout"),
+            probe: PING,
+            functions: (&["generate", PING]).into(),
+            promises: "one node leads at a time, and no number is handed out twice".into(),
+            assumes: if votes { "" } else { "a node that is silent for `timeout` is dead" }.into(),
+            rules,
+            ..Facts::default()
+        })
+    }
+}
+
+/// Who comes after each of so many nodes on a ring that is drawn from a seed.
+pub fn random_ring(nodes: u16, seed: Seed) -> Vec<NodeId> {
+    let ring = shuffled(seed.derive("ring"), &[], nodes.into());
+    let mut after = vec![NodeId(0); ring.len()];
+    for (at, node) in ring.iter().enumerate() {
+        after[*node] = NodeId(ring[(at + 1) % ring.len()] as u16);
+    }
+    after
+}
+
+impl Protocol for Election {
+    fn target() -> &'static dyn Target {
+        &Kit
+    }
+
+    fn config(options: &Opts, seed: u64) -> Config {
+        let nodes = options.integer("nodes") as u16;
+        Config {
+            nodes,
+            ring: if options.choice("order") == "random" { random_ring(nodes, Seed(seed)) } else { Vec::new() },
+            by: if options.choice("by") == "ring" { By::Ring } else { By::Bully },
+            votes: options.flag("votes"),
+            timeout: options.duration("timeout"),
+            wait: options.duration("attempt_timeout") / 2,
+        }
+    }
+
+    fn request(_who: Asker, op: &Op) -> Option<Request> {
+        match op.name() {
+            "generate" => Some(Request(Ask::Number)),
+            PING => Some(Request(Ask::Ping)),
+            _ => None,
+        }
+    }
+
+    fn reply(op: &Op, response: &Response) -> Reply {
+        let reply = match (response.result, &op.f) {
+            (Ok(Some(number)), Function::Generate) => Reply::ok(number),
+            (Ok(None), f) if *f != Function::Generate => Reply::ok(Value::Nil),
+            (Ok(_), _) => Reply::wrong(),
+            (Err(refusal), _) => Reply::refused(response.disposition(), SmolStr::new_static(refusal.name())),
+        };
+        reply.by(response.node, response.term)
+    }
+}

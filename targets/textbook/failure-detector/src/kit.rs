@@ -1,0 +1,93 @@
+//! What the machine says of itself as a target.
+
+use duress_core::history::Op;
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
+use duress_target_api::{Asker, Protocol, Reply};
+
+use crate::{Config, Detector};
+
+/// The target.
+struct Kit;
+
+/// By which a node is asked whom it suspects.
+pub(crate) const SUSPECTS: &str = "suspects";
+
+/// By which it is asked whether it serves.
+pub(crate) const PING: &str = "ping";
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(2..=9, 4),
+    Opt::millis("heartbeat", 5..=10_000, 50, "How often each node says that it is there."),
+    Opt::millis("timeout", 5..=60_000, 500, "Who is silent for longer is suspected."),
+    Opt::flag(
+        "learns",
+        false,
+        "Whether a node that was suspected and is heard again may be silent for one `timeout` longer from then on.",
+    ),
+    Opt::attempt_timeout(500),
+];
+
+impl Target for Kit {
+    fn name(&self) -> &'static str {
+        "detector"
+    }
+
+    fn about(&self) -> &'static str {
+        "a failure detector: every node says that it is there, and suspects whoever doesn't"
+    }
+
+    fn family(&self) -> &'static str {
+        "elections"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
+        if heartbeat * 2 > timeout {
+            let message = format!(
+                "target.heartbeat ({heartbeat:?}) is more than half of target.timeout ({timeout:?}), so every delay would look like a failure"
+            );
+            let problem = Problem::new(&["heartbeat", "timeout"], message);
+            return Err(problem.suggest("make the heartbeat shorter or the timeout longer"));
+        }
+        Ok(Facts {
+            groups: vec![Group::servers(options.integer("nodes") as u16)],
+            roles: &["watcher"],
+            exactly_once: true,
+            attempt_timeout: options.duration("attempt_timeout"),
+            notice: timeout,
+            synchronous: true,
+            probe: PING,
+            functions: (&[SUSPECTS, PING]).into(),
+            promises: "whoever is dead is suspected soon, and nobody else is".into(),
+            assumes: "no message and no node is late by as much as the timeout".into(),
+            ..Facts::default()
+        })
+    }
+}
+
+impl Protocol for Detector {
+    fn target() -> &'static dyn Target {
+        &Kit
+    }
+
+    fn config(options: &Opts, _seed: u64) -> Config {
+        Config {
+            nodes: options.integer("nodes") as u16,
+            heartbeat: options.duration("heartbeat"),
+            timeout: options.duration("timeout"),
+            learns: options.flag("learns"),
+        }
+    }
+
+    fn request(_who: Asker, op: &Op) -> Option<Op> {
+        [SUSPECTS, PING].contains(&op.name()).then(|| op.clone())
+    }
+
+    fn reply(_op: &Op, response: &Reply) -> Reply {
+        response.clone()
+    }
+}

@@ -1,0 +1,27 @@
+//! Mutual exclusion as it is taught: systems that let one client at a time into a critical section. No store, no
+//! log, no leader.
+//!
+//! | target | how | messages to enter and leave |
+//! |---|---|---|
+//! | [`coordinator`] | everybody asks one node | 3 |
+//! | [`ricart_agrawala`] | whoever wants to enter asks everybody | 2(N − 1) |
+//! | [`maekawa`] | whoever wants to enter asks a row and a column | 3 for each of 2(√N − 1) others |
+//! | [`ring`] | a token goes round, and is made anew when it seems lost | any number, also when nobody wants to enter |
+//!
+//! Clients ask all of them in the same words: [`api`].
+
+use duress_adapter::{Kit, Machines};
+
+pub mod api;
+pub mod coordinator;
+pub mod maekawa;
+pub mod ricart_agrawala;
+pub mod ring;
+
+/// The targets of this crate.
+pub static KITS: &[&'static dyn Kit] = &[
+    &Machines::<ring::Ring>::new(),
+    &Machines::<ricart_agrawala::RicartAgrawala>::new(),
+    &Machines::<coordinator::Coordinator>::new(),
+    &Machines::<maekawa::Maekawa>::new(),
+];

@@ -1,0 +1,73 @@
+//! What a renewal leaves on disk. A lease that was granted for long is not over sooner because a renewal was for less:
+//! the client may never have heard that it was renewed.
+
+use std::time::Duration;
+
+use duress_mutex::api::{Ask, Granted, Request, Response};
+use duress_mutex::{coordinator, maekawa, ricart_agrawala};
+use duress_target_api::{Asker, Effect, Input, Machine, Network, NodeId, RequestId};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Does these steps, and keeps what the first node has on disk. The token that was granted.
+fn step<M: Machine<Response = Response>>(
+    nodes: &mut Network<M>,
+    log: &mut Vec<M::Record>,
+    inputs: impl IntoIterator<Item = (usize, Input<M>)>,
+) -> Option<u64> {
+    let mut granted = None;
+    for (node, effect) in nodes.step(inputs) {
+        match effect {
+            Effect::Append { record } if node == 0 => log.push(record),
+            Effect::Rewrite { records } if node == 0 => *log = records,
+            Effect::Respond { response: Response { result: Ok(Granted::Token(token)), .. }, .. } => {
+                granted = Some(token);
+            }
+            _ => {}
+        }
+    }
+    granted
+}
+
+/// When another client is let in, in seconds: the first was for ten, has renewed for one, and its node was restarted.
+fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &M::Config, timer: M::Timer) -> u32 {
+    let (mut nodes, mut log): (Network<M>, _) = (Network::new(config, 2), Vec::new());
+    let ask = |client, sequence, ask| {
+        let request = Request { who: Asker { client, sequence }, ask };
+        Input::Request { id: RequestId(client * 10 + sequence), request }
+    };
+    let acquire = |lease| Ask::Acquire { lock: "l".into(), lease };
+    step(&mut nodes, &mut log, (0..2).map(|node| (node, Input::Started { recovered: Vec::new() })));
+    let token = step(&mut nodes, &mut log, [(0, ask(1, 1, acquire(SECOND * 10)))]).expect("it is let in");
+    step(&mut nodes, &mut log, [(0, ask(1, 2, Ask::Renew { lock: "l".into(), token, lease: SECOND }))]);
+
+    nodes.nodes[0] = M::new(config, NodeId(0));
+    let recovered = std::mem::take(&mut log);
+    step(&mut nodes, &mut log, [(0, Input::Started { recovered })]);
+    step(&mut nodes, &mut log, [(1, ask(2, 1, acquire(SECOND)))]);
+    let entered = |seconds: &u32| {
+        nodes.at = SECOND * *seconds;
+        step(&mut nodes, &mut log, (0..2).map(|node| (node, Input::Timer(timer)))).is_some()
+    };
+    (1..60).find(entered).expect("it is let in at last")
+}
+
+#[test]
+fn a_short_renewal_ends_no_long_lease() {
+    let (retry_after, wait) = (SECOND, SECOND * 100);
+    let entered = [
+        next_one_enters::<coordinator::Coordinator>(
+            &coordinator::Config { durable: true, retry_after, wait },
+            coordinator::Tick,
+        ),
+        next_one_enters::<ricart_agrawala::RicartAgrawala>(
+            &ricart_agrawala::Config { nodes: 2, merge_clocks: true, retry_after, wait },
+            ricart_agrawala::Tick,
+        ),
+        next_one_enters::<maekawa::Maekawa>(
+            &maekawa::Config { nodes: 2, inquire: true, retry_after, wait },
+            maekawa::Tick,
+        ),
+    ];
+    assert!(entered.iter().all(|seconds| (10..20).contains(seconds)), "{entered:?}");
+}

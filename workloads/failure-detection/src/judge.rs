@@ -1,0 +1,130 @@
+//! Whether those were taken for dead who were, and nobody else.
+//!
+//! With T. D. Chandra and S. Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems" (1996), but with a bound on
+//! time, so that a finite history can tell:
+//!
+//! - *complete*: an answer names everybody who had been dead for so long when it was asked for;
+//! - *accurate*: it names nobody who had been there for so long when it was given.
+//!
+//! A node that was started less long ago may answer what it likes: it can't know yet. Of one that is killed again and
+//! again anything may be said.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_checkers::{Class, FaultSpan, Judge, Report, Run, Settings};
+use duress_core::history::{Outcome, Time, kills, takes_down};
+
+use crate::SUSPECTS;
+
+/// The judge.
+#[derive(Clone, Copy, Debug)]
+pub struct Detection {
+    /// How soon everybody has to know.
+    pub within: Duration,
+}
+
+/// What one node thought of another, over the answers that it gave.
+#[derive(Default)]
+struct Opinion {
+    /// When it last named it without a reason.
+    wrong: Option<Time>,
+    /// When it first gave a right answer that was asked for after that.
+    right: Option<Time>,
+}
+
+/// Whether a fault kept a host without a process all the time.
+fn dead(fault: &FaultSpan, host: &str, from: Time, to: Time) -> bool {
+    takes_down(&fault.kind)
+        && fault.hosts.iter().any(|hit| hit == host)
+        && fault.start.is_some_and(|start| start <= from)
+        && fault.end.is_none_or(|end| end >= to)
+}
+
+impl Judge for Detection {
+    fn name(&self) -> &'static str {
+        "detection"
+    }
+
+    fn about(&self) -> &'static str {
+        "whoever is dead is soon suspected, and nobody else is: suspects -> [names]"
+    }
+
+    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+        let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| kills(&fault.kind)).collect();
+        let nodes = run.header.iter().flat_map(|header| &header.nodes);
+        let nodes: Vec<&str> = nodes.map(|node| node.as_str()).collect();
+        let hits = |host: &str, from: Time, to: Time| {
+            deaths.iter().any(|fault| fault.hosts.iter().any(|hit| hit == host) && fault.overlaps(from, to))
+        };
+        let mut opinions: BTreeMap<(&str, &str), Opinion> = BTreeMap::new();
+        // By death and by who noticed it: after how long.
+        let mut noticed: BTreeMap<(u64, &str), Duration> = BTreeMap::new();
+        let (mut answers, mut mistakes, mut misses) = (0, Vec::new(), Vec::new());
+        for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
+            if operation.op.name() != SUSPECTS {
+                let summary = format!("{} has no meaning for {}.", operation.op, self.name());
+                return Report::unknown(self.name(), Class::Inconclusive, summary);
+            }
+            let (Outcome::Ok, Some(by), Some(completed)) = (operation.outcome, &operation.node, operation.completed)
+            else {
+                continue;
+            };
+            let named = operation.result.as_ref().and_then(|names| names.as_sequence()).unwrap_or_default();
+            let (asked, told) = (operation.invoked.time(), completed.time());
+            let before = Time(asked.0.saturating_sub(self.within.as_nanos() as u64));
+            if hits(by, before, told) {
+                continue;
+            }
+            answers += 1;
+            for node in nodes.iter().copied().filter(|node| *node != by.as_str()) {
+                let suspected = named.iter().any(|name| name.as_text().is_some_and(|name| name == node));
+                let opinion = opinions.entry((by, node)).or_default();
+                if suspected && !hits(node, before, told) {
+                    // Answers overtake each other: it is another mistake if a right answer lies between.
+                    if opinion.wrong.is_none() || opinion.right.is_some_and(|right| right < asked) {
+                        mistakes.push(format!("{by} suspected {node} at {:.3} s, which was there.", told.seconds()));
+                    }
+                    (opinion.wrong, opinion.right) = (opinion.wrong.max(Some(told)), None);
+                    continue;
+                }
+                if opinion.wrong.is_some_and(|wrong| wrong < asked) {
+                    opinion.right.get_or_insert(told);
+                }
+                let death = deaths.iter().find(|fault| dead(fault, node, asked, told));
+                let Some((fault, start)) = death.and_then(|fault| Some((fault.fault, fault.start?))) else { continue };
+                if suspected {
+                    noticed.entry((fault, by)).or_insert(Duration::from_nanos(told.0 - start.0));
+                } else if start <= before {
+                    let late = (asked.0 - start.0) as f64 / 1e9;
+                    misses.push(format!("{by} did not suspect {node}, which had been dead for {late:.3} s."));
+                }
+            }
+        }
+        let average = noticed.values().sum::<Duration>().as_secs_f64() * 1e3 / noticed.len().max(1) as f64;
+        let counts = format!("{} noticed, on average after {average:.0} ms", deaths_noticed(noticed.len()));
+        let mut report = match (mistakes.first().or(misses.first()), answers) {
+            (_, 0) => Report::unknown(self.name(), Class::Inconclusive, "Nobody said whom it suspects."),
+            (None, _) => Report::valid(self.name(), format!("Nobody was suspected who was there; {counts}.")),
+            (Some(first), _) => {
+                let all = format!("{} of those who were there, {counts}. {first}", suspicions(mistakes.len()));
+                Report::invalid(self.name(), all)
+            }
+        };
+        report.cover("replies checked", answers, answers);
+        report.figure("detections", noticed.len() as f64);
+        report.figure("detection-ms", average);
+        report.figure("mistakes", mistakes.len() as f64);
+        report.figure("misses", misses.len() as f64);
+        report.explanation = mistakes.into_iter().chain(misses).skip(1).take(20).collect();
+        report
+    }
+}
+
+fn deaths_noticed(count: usize) -> String {
+    if count == 1 { "1 death was".into() } else { format!("{count} deaths were") }
+}
+
+fn suspicions(count: usize) -> String {
+    if count == 1 { "1 suspicion".into() } else { format!("{count} suspicions") }
+}

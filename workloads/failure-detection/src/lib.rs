@@ -1,0 +1,67 @@
+//! The suspicions workload: nodes are asked whom they take for dead, and [the judge](Detection) knows who was.
+
+mod judge;
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_core::plugin::{Opt, Opts};
+use duress_core::seed::Seed;
+use duress_workloads::{Generator, Next, Size, Slot, Workload};
+
+pub use judge::Detection;
+
+/// The workloads of this crate.
+pub static WORKLOADS: &[&'static dyn Workload] = &[&Suspicions];
+
+/// The operation: whom do you suspect? It gives back their names.
+const SUSPECTS: &str = "suspects";
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::millis("within", 1..=60_000, 1_000, "How soon everybody has to know who is dead, and who is back."),
+];
+
+struct Suspicions;
+
+impl duress_core::plugin::Workload for Suspicions {
+    fn name(&self) -> &'static str {
+        "suspicions"
+    }
+
+    fn about(&self) -> &'static str {
+        "nodes are asked whom they take for dead; it must be those who are"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec![SUSPECTS]
+    }
+}
+
+impl Workload for Suspicions {
+    fn generator(&self, _options: &Opts, _size: &Size, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(Questions)
+    }
+
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
+        vec![Box::new(Detection { within: options.duration("within") })]
+    }
+}
+
+/// Everybody always asks the same.
+struct Questions;
+
+impl Generator for Questions {
+    fn next(&mut self, _who: Slot, _now: Duration) -> Next {
+        Next::Op(Op::new(Function::named(SUSPECTS), Value::Nil))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+}

@@ -1,0 +1,107 @@
+//! Transfers between accounts, and reads of all balances at one moment.
+//!
+//! All accounts begin at zero and may be overdrawn, so the balances always sum to zero (Jepsen's bank
+//! begins with money, which somebody must have put there). A total that is off shows a transfer done
+//! by halves; a transfer that is lost or repeated as a whole shows in single balances.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::seed::Seed;
+
+use crate::keyed::{MIX, check_mix, drawn};
+use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("accounts", 2..=100, 5, "How many accounts there are."),
+    Opt::integer("most", 1..=1_000_000, 5, "A transfer is of an amount from 1 to this."),
+    Opt::weights(MIX, &["transfer", "read"], 1_000, &[50, 50], "How often each kind of operation is chosen."),
+];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "bank"
+    }
+
+    fn about(&self) -> &'static str {
+        "transfers between accounts; money is neither made nor lost, and every transfer counts once"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+        check_mix(options)
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["transfer", "read"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let [accounts, most] = ["accounts", "most"].map(|name| options.integer(name));
+        let mix = options.weights(MIX).to_vec();
+        Box::new(Bank { accounts, most, mix, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["bank-overdraft", "bank-bounds"])
+    }
+}
+
+struct Bank {
+    accounts: u64,
+    most: u64,
+    mix: Vec<u64>,
+    seed: Seed,
+    nodes: usize,
+    /// For each slot, how many operations it has begun.
+    begun: Vec<u64>,
+}
+
+/// What a decision is about; the last word of its key.
+const KIND: u64 = 1;
+const FROM: u64 = 2;
+const TO: u64 = 3;
+const AMOUNT: u64 = 4;
+
+impl Bank {
+    fn read(&self) -> Op {
+        Op::new(Function::Read, (0..self.accounts).map(Value::from).collect::<Vec<_>>())
+    }
+}
+
+impl Generator for Bank {
+    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
+        let number = *begun;
+        *begun += 1;
+        let decide = |about| self.seed.decide(&[who.index as u64, number, about]);
+        if drawn(&self.mix, decide(KIND)) == 1 {
+            return Next::Op(self.read());
+        }
+        let from = decide(FROM).below(self.accounts);
+        // Any but that one.
+        let to = (from + 1 + decide(TO).below(self.accounts - 1)) % self.accounts;
+        let amount = 1 + decide(AMOUNT).below(self.most);
+        let transfer = Value::record([("amount", amount.into()), ("from", from.into()), ("to", to.into())]);
+        Next::Op(Op::new(Function::Transfer, transfer))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+
+    fn finale(&self) -> Vec<FinalOp> {
+        (0..self.nodes).map(|node| FinalOp { node, op: self.read() }).collect()
+    }
+}

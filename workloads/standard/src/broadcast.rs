@@ -1,0 +1,76 @@
+//! Maelstrom's `broadcast` and `g-set`: half of the operations add a unique element, and half read the whole set.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Usual};
+use duress_core::seed::Seed;
+
+use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by, set};
+
+// Every read returns every element, so the history grows with the square of the rate.
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(100.0), ..Opt::rate() }, Opt::ops()];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "broadcast"
+    }
+
+    fn about(&self) -> &'static str {
+        "adds of unique elements and reads of the whole set; measures how long elements take to reach every node"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["add", "read"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, _options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        Box::new(Broadcast { seed, nodes: size.nodes, invoked: vec![0; size.concurrency], next_element: 0 })
+    }
+
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
+        self.judges_of(options, &Facts::default())
+    }
+
+    /// `set-full` looks at the order of reads, not at the node that served them. The checkers of `set` add that every
+    /// node has every element in the end.
+    fn judges_of(&self, options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
+        set::Plug.judges_of(options, facts).into_iter().chain(judged_by(&["set-full"])).collect()
+    }
+}
+
+struct Broadcast {
+    seed: Seed,
+    nodes: usize,
+    /// How many operations each slot has invoked.
+    invoked: Vec<u64>,
+    next_element: i64,
+}
+
+impl Generator for Broadcast {
+    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+        let Some(invoked) = self.invoked.get_mut(who.index) else { return Next::Done };
+        *invoked += 1;
+        if self.seed.decide(&[who.index as u64, *invoked]).below(2) == 0 {
+            return Next::Op(Op::new(Function::Read, Value::Nil));
+        }
+        self.next_element += 1;
+        Next::Op(Op::new(Function::Add, self.next_element - 1))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+
+    fn finale(&self) -> Vec<FinalOp> {
+        (0..self.nodes).map(|node| FinalOp { node, op: Op::new(Function::Read, Value::Nil) }).collect()
+    }
+}

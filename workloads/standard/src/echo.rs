@@ -1,0 +1,57 @@
+//! Messages that must come back as they were sent.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op};
+use duress_core::plugin::{Opt, Opts};
+use duress_core::seed::Seed;
+use smol_str::format_smolstr;
+
+use crate::{Generator, Next, Size, Slot, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt::rate(), Opt::ops()];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "echo"
+    }
+
+    fn about(&self) -> &'static str {
+        "messages that must come back as they were sent"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["echo"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, _options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(Messages(vec![0; size.concurrency]))
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["echo"])
+    }
+}
+
+/// How many messages each slot has sent. No two are the same, so that one that comes back late is noticed.
+struct Messages(Vec<u64>);
+
+impl Generator for Messages {
+    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+        let Some(sent) = self.0.get_mut(who.index) else { return Next::Done };
+        *sent += 1;
+        Next::Op(Op::new(Function::other("echo"), format_smolstr!("message {sent} of {}", who.index)))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+}

@@ -1,0 +1,65 @@
+//! No operations at all: Maelstrom's `--rate 0`, which lets nodes run on their own, for example to elect a leader.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::Completion;
+use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::seed::Seed;
+
+use crate::{Generator, Next, Size, Slot, Workload};
+
+static OPTIONS: &[Opt] = &[Opt::concurrency()];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "idle"
+    }
+
+    fn about(&self) -> &'static str {
+        "no operations: only watches the messages and processes of Maelstrom nodes"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    /// Every target supports zero operations. Without this check, `idle` could become a target's default workload.
+    fn check(&self, _options: &Opts, target: &str, _facts: &Facts) -> Result<(), Problem> {
+        match target {
+            "maelstrom" => Ok(()),
+            _ => Err(Problem::new(&["kind"], format!("the idle workload would check nothing of a {target} target"))),
+        }
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        Vec::new()
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, _options: &Opts, size: &Size, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(Idle { end: size.time })
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        Vec::new()
+    }
+}
+
+struct Idle {
+    end: Duration,
+}
+
+impl Generator for Idle {
+    /// Waits until just before the end, because the time limit finishes a slot at once if it waits any longer.
+    fn next(&mut self, _who: Slot, now: Duration) -> Next {
+        let last = self.end.saturating_sub(Duration::from_nanos(1));
+        if now < last { Next::Wait(last) } else { Next::Done }
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+}

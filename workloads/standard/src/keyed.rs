@@ -1,0 +1,213 @@
+//! Things that are asked about one at a time: registers, counters, queues, logs.
+//!
+//! A fixed number of them is in use at any time. Each is retired after a bounded number of
+//! operations and replaced by a fresh one, so that the history of one stays short enough to be
+//! checked cheaply (linearizability is local: Herlihy & Wing, "Linearizability", 1990, section
+//! 3.1), while the contention stays as it is.
+
+use std::time::Duration;
+
+use duress_core::history::{Completion, Op, Outcome};
+use duress_core::plugin::{Kind, Opts, Problem};
+use duress_core::seed::{Decision, Seed};
+
+use crate::{FinalOp, Generator, Next, Size, Slot};
+
+/// What kind of thing, and what is done with one.
+pub(crate) trait Thing: Send {
+    /// One of them: its name, and what is remembered of it.
+    type One: Send;
+
+    /// The one of this number, which nobody has used.
+    fn fresh(&self, number: u64) -> Self::One;
+
+    /// What is asked of one next. `decide` gives another decision for each number from [`OWN`] on.
+    fn next(&self, one: &mut Self::One, decide: impl Fn(u64) -> Decision) -> Op;
+
+    /// An operation on one has ended.
+    fn learn(&self, _one: &mut Self::One, _completion: &Completion) {}
+
+    /// What is asked of one when everything is healed. What reads is asked of two nodes.
+    fn last(&self, one: &Self::One) -> Vec<Op>;
+
+    /// Whether a final operation that completed like this has to be repeated to see the rest of the object.
+    fn has_more(&self, _completion: &Completion) -> bool {
+        false
+    }
+}
+
+/// What a decision is about; the last word of its key.
+const WHICH: u64 = 1;
+/// The first number that a [`Thing`] may use.
+pub(crate) const OWN: u64 = 2;
+
+/// One is retired early after this many indeterminate operations: each stays concurrent with
+/// everything after it, which is what makes checking expensive.
+const MAX_INDETERMINATE: u32 = 12;
+
+/// The final phase starts with this many of the newest objects, which the last faults are most likely to have hit.
+const NEWEST: usize = 100;
+
+struct InUse<T> {
+    one: T,
+    number: u64,
+    used: u32,
+    indeterminate: u32,
+}
+
+/// Where a slot stands.
+#[derive(Clone, Copy, Default)]
+struct Standing {
+    /// How many operations it has begun.
+    begun: u64,
+    /// The place and number of what its last operation was about.
+    about: (usize, u64),
+}
+
+/// The generator of operations on things of one kind.
+pub(crate) struct Keyed<T: Thing> {
+    thing: T,
+    ops_per_key: u32,
+    seed: Seed,
+    nodes: usize,
+    active: Vec<InUse<T::One>>,
+    /// Every retired object, oldest first. All of them are read back in the final phase.
+    retired: Vec<InUse<T::One>>,
+    slots: Vec<Standing>,
+    /// How many final operations have been repeated. Invariant: at most as many as the slots have begun.
+    repeated: u64,
+}
+
+impl<T: Thing> Keyed<T> {
+    /// A generator that uses `keys` things at a time, at least one.
+    pub(crate) fn new(thing: T, keys: usize, ops_per_key: u32, size: &Size, seed: Seed) -> Keyed<T> {
+        let active = (0..keys.max(1) as u64).map(|number| fresh(&thing, number)).collect();
+        let slots = vec![Standing::default(); size.concurrency];
+        Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots, repeated: 0 }
+    }
+
+    /// The number of the next one tells its place and generation, so that one place's pace doesn't
+    /// rename the things of another.
+    fn retire(&mut self, index: usize) {
+        let number = self.active[index].number.saturating_add(self.active.len() as u64);
+        let next = fresh(&self.thing, number);
+        self.retired.push(std::mem::replace(&mut self.active[index], next));
+    }
+}
+
+fn fresh<T: Thing>(thing: &T, number: u64) -> InUse<T::One> {
+    InUse { one: thing.fresh(number), number, used: 0, indeterminate: 0 }
+}
+
+impl<T: Thing> Generator for Keyed<T> {
+    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+        let Some(slot) = self.slots.get_mut(who.index) else { return Next::Done };
+        let number = slot.begun;
+        let decide = |about| self.seed.decide(&[who.index as u64, number, about]);
+        let index = decide(WHICH).below(self.active.len() as u64) as usize;
+        let used = &mut self.active[index];
+        *slot = Standing { begun: number + 1, about: (index, used.number) };
+        let op = self.thing.next(&mut used.one, decide);
+        used.used += 1;
+        if used.used >= self.ops_per_key {
+            self.retire(index);
+        }
+        Next::Op(op)
+    }
+
+    fn completed(&mut self, who: Slot, completion: &Completion, _now: Duration) {
+        let Some((index, number)) = self.slots.get(who.index).map(|slot| slot.about) else { return };
+        let used = &mut self.active[index];
+        if used.number != number {
+            if let Some(old) = self.retired.iter_mut().rev().find(|old| old.number == number) {
+                self.thing.learn(&mut old.one, completion);
+            }
+            return;
+        }
+        self.thing.learn(&mut used.one, completion);
+        // An indeterminate read had no effect to wonder about.
+        if completion.outcome == Outcome::Info && !completion.op.f.reads() {
+            used.indeterminate += 1;
+            if used.indeterminate >= MAX_INDETERMINATE {
+                self.retire(index);
+            }
+        }
+    }
+
+    /// Reads back every object that was used, rotating through the nodes. The newest come first. The others follow
+    /// in an order of which every prefix covers all ages, in case the read-back runs out of time.
+    fn finale(&self) -> Vec<FinalOp> {
+        let nodes = self.nodes.max(1);
+        let mut by_age = self.active.iter().chain(self.retired.iter().rev());
+        let newest: Vec<_> = by_age.by_ref().take(NEWEST).collect();
+        let older: Vec<_> = by_age.filter(|object| object.used > 0).collect();
+        let objects = newest.into_iter().chain(spread(older.len()).map(|index| older[index]));
+        let mut operations = Vec::new();
+        for op in objects.flat_map(|object| self.thing.last(&object.one)) {
+            let times = if op.f.reads() { nodes.min(2) } else { 1 };
+            for _ in 0..times {
+                operations.push(FinalOp { node: operations.len() % nodes, op: op.clone() });
+            }
+        }
+        operations
+    }
+
+    fn follow_up(&mut self, _node: usize, completion: &Completion) -> Option<Op> {
+        let repeat = self.thing.has_more(completion) && self.repeated < self.slots.iter().map(|slot| slot.begun).sum();
+        self.repeated += u64::from(repeat);
+        repeat.then(|| completion.op.clone())
+    }
+}
+
+/// The indices `0..count` in bit-reversed order, so that every prefix is an evenly spaced sample.
+fn spread(count: usize) -> impl Iterator<Item = usize> {
+    let size = count.next_power_of_two();
+    let shift = usize::BITS - size.trailing_zeros();
+    (0..size).map(move |index| index.reverse_bits().checked_shr(shift).unwrap_or(0)).filter(move |index| *index < count)
+}
+
+/// Which of some weights a decision falls on: the first, if all are zero.
+pub(crate) fn drawn(weights: &[u64], decision: Decision) -> usize {
+    let mut left = decision.below(weights.iter().sum());
+    for (at, weight) in weights.iter().enumerate() {
+        match left.checked_sub(*weight) {
+            Some(less) => left = less,
+            None => return at,
+        }
+    }
+    0
+}
+
+/// The option that says how often each kind of operation is chosen.
+pub(crate) const MIX: &str = "mix";
+
+/// Refuses a mix of nothing.
+pub(crate) fn check_mix(options: &Opts) -> Result<(), Problem> {
+    if options.weights(MIX).iter().any(|weight| *weight > 0) {
+        return Ok(());
+    }
+    let problem = Problem::new(&[MIX], "workload.mix has no weight above zero, so nothing would be done");
+    let option = options.iter().find(|(option, _)| option.name == MIX);
+    let Some(Kind::Weights { names: [first @ .., last], .. }) = option.map(|(option, _)| option.kind) else {
+        return Err(problem);
+    };
+    Err(problem.suggest(format!("give one of {} and {last} a weight", first.join(", "))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::spread;
+
+    #[test]
+    fn spread_visits_every_index_once_and_samples_evenly() {
+        for count in [0, 1, 2, 3, 100, 1024, 1025] {
+            let mut visited: Vec<usize> = spread(count).collect();
+            visited.sort_unstable();
+            assert_eq!(visited, (0..count).collect::<Vec<_>>());
+        }
+        let sample: Vec<usize> = spread(1000).take(20).collect();
+        for decile in 0..10 {
+            assert!(sample.iter().any(|index| index / 100 == decile), "{sample:?}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Transactions on several registers, which are read and written at one moment.
+//!
+//! Registers come in groups, and a transaction stays within one: so the history of a group is short
+//! enough to be searched, as that of a single register is.
+
+use duress_checkers::Judge;
+use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::seed::{Decision, Seed};
+
+use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::{Generator, Size, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("keys", 1..=10_000, 5, "Groups of registers in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 1..=16, 3, "Registers of a group."),
+    Opt::integer("ops_per_key", 1..=1_000, 60, "Transactions on a group before it is replaced by a fresh one."),
+    Opt::integer("steps", 1..=16, 3, "A transaction has from 1 to so many steps."),
+    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
+];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "multi-register"
+    }
+
+    fn about(&self) -> &'static str {
+        "transactions that read and write several registers at one moment; must be linearizable"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+        check_mix(options)
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["txn"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
+        let [registers, steps] = ["registers", "steps"].map(|name| options.integer(name));
+        let groups = Groups { registers, steps, mix: options.weights(MIX).to_vec(), write: "w", writes_per_key: None };
+        Box::new(Keyed::new(groups, keys as usize, ops_per_key as u32, size, seed))
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["multi-register"])
+    }
+}
+
+/// Groups of registers, and what is asked of them.
+pub(crate) struct Groups {
+    /// Registers of a group.
+    pub(crate) registers: u64,
+    /// How many steps a transaction has at most.
+    pub(crate) steps: u64,
+    /// How often it reads and writes.
+    pub(crate) mix: Vec<u64>,
+    /// What a step that writes is called.
+    pub(crate) write: &'static str,
+    /// After this many writes, a register is only read.
+    pub(crate) writes_per_key: Option<u64>,
+}
+
+pub(crate) struct Group {
+    /// Its first register; the others follow.
+    first: u64,
+    /// Values given out; each is written once.
+    given: i64,
+    /// The number of writes to each register.
+    writes: Vec<u64>,
+}
+
+/// One step of a transaction.
+pub(crate) fn step(what: &'static str, register: u64, value: Value) -> Value {
+    Value::Vector(vec![Value::keyword(what), register.into(), value])
+}
+
+impl Thing for Groups {
+    type One = Group;
+
+    fn fresh(&self, number: u64) -> Group {
+        Group { first: number.saturating_mul(self.registers), given: 0, writes: vec![0; self.registers as usize] }
+    }
+
+    fn next(&self, group: &mut Group, decide: impl Fn(u64) -> Decision) -> Op {
+        let count = 1 + decide(OWN).below(self.steps);
+        let steps = (0..count).map(|number| {
+            let [which, kind] = [1, 2].map(|about| decide(OWN + 2 * number + about));
+            let register = group.first + which.below(self.registers);
+            let writes = &mut group.writes[(register - group.first) as usize];
+            if drawn(&self.mix, kind) == 0 || Some(*writes) == self.writes_per_key {
+                return step("r", register, Value::Nil);
+            }
+            *writes += 1;
+            group.given += 1;
+            step(self.write, register, group.given.into())
+        });
+        Op::new(Function::Txn, steps.collect::<Vec<_>>())
+    }
+
+    /// One read of the whole group.
+    fn last(&self, group: &Group) -> Vec<Op> {
+        let reads = (0..self.registers).map(|register| step("r", group.first + register, Value::Nil));
+        vec![Op::new(Function::Txn, reads.collect::<Vec<_>>())]
+    }
+}

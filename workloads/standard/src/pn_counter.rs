@@ -1,0 +1,88 @@
+//! One counter that every node knows: it may lag behind, but in the end all must have the same sum.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem};
+use duress_core::seed::Seed;
+
+use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("most", 1..=1_000_000, 5, "What is added at a time is at most this."),
+    Opt::flag("negative", true, "Whether negative numbers are added, too."),
+];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "pn-counter"
+    }
+
+    fn about(&self) -> &'static str {
+        "adds to one counter; in the end every node must have their sum"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn check(&self, _options: &Opts, target: &str, facts: &Facts) -> Result<(), Problem> {
+        if facts.serves("contains") && !facts.open {
+            let message = format!("the pn-counter workload adds to a sum, and a {target} target adds to a set");
+            return Err(Problem::new(&["kind"], message).suggest("try the workload set, or counter"));
+        }
+        Ok(())
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["add", "read"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let (most, negative) = (options.integer("most") as i64, options.flag("negative"));
+        Box::new(Sum { most, negative, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["pn-counter"])
+    }
+}
+
+struct Sum {
+    most: i64,
+    negative: bool,
+    seed: Seed,
+    nodes: usize,
+    /// For each slot, how many operations it has begun.
+    begun: Vec<u64>,
+}
+
+impl Generator for Sum {
+    fn next(&mut self, who: Slot, _now: Duration) -> Next {
+        let Some(begun) = self.begun.get_mut(who.index) else { return Next::Done };
+        *begun += 1;
+        let decide = |about| self.seed.decide(&[who.index as u64, *begun, about]);
+        if decide(0).below(2) == 0 {
+            return Next::Op(Op::new(Function::Read, Value::Nil));
+        }
+        let amount = 1 + decide(1).below(self.most as u64) as i64;
+        let sign = if self.negative && decide(2).below(2) == 0 { -1 } else { 1 };
+        Next::Op(Op::new(Function::Add, sign * amount))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+
+    /// What every node makes of it.
+    fn finale(&self) -> Vec<FinalOp> {
+        (0..self.nodes).map(|node| FinalOp { node, op: Op::new(Function::Read, Value::Nil) }).collect()
+    }
+}

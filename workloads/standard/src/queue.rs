@@ -1,0 +1,109 @@
+//! Queues: what is put in is taken out once, in the same order.
+//!
+//! Each element is put in once. At the end every queue is emptied, one element at a time: a removal of
+//! many at once, of which the answer is lost, would leave nothing to judge.
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Outcome, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
+use duress_core::seed::{Decision, Seed};
+use smol_str::{SmolStr, format_smolstr};
+
+use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
+use crate::{Generator, Size, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("keys", 1..=10_000, 3, "Queues in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("ops_per_key", 1..=1_000, 200, "Operations on a queue before it is replaced by a fresh one."),
+    Opt::integer("depth", 1..=1_000, 10, "A queue that may be as long as this is only taken from."),
+    Opt::weights(MIX, &["enqueue", "dequeue"], 1_000, &[50, 50], "How often each kind of operation is chosen."),
+];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "queue"
+    }
+
+    fn about(&self) -> &'static str {
+        "enqueues and dequeues; every element comes out once, first in, first out"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+        check_mix(options)
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["enqueue", "dequeue"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let [keys, ops_per_key, depth] = ["keys", "ops_per_key", "depth"].map(|name| options.integer(name));
+        let queues = Queues { depth, mix: options.weights(MIX).to_vec() };
+        Box::new(Keyed::new(queues, keys as usize, ops_per_key as u32, size, seed))
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["queue"])
+    }
+}
+
+struct Queues {
+    depth: u64,
+    mix: Vec<u64>,
+}
+
+struct Queue {
+    name: SmolStr,
+    /// Elements given out.
+    given: i64,
+    /// How many elements may be in it.
+    left: u64,
+}
+
+impl Thing for Queues {
+    type One = Queue;
+
+    fn fresh(&self, number: u64) -> Queue {
+        Queue { name: format_smolstr!("q{number}"), given: 0, left: 0 }
+    }
+
+    fn next(&self, queue: &mut Queue, decide: impl Fn(u64) -> Decision) -> Op {
+        if queue.left >= self.depth || drawn(&self.mix, decide(OWN)) == 1 {
+            return Op::on(Function::Dequeue, &queue.name, Value::Nil);
+        }
+        queue.given += 1;
+        queue.left += 1;
+        Op::on(Function::Enqueue, &queue.name, queue.given)
+    }
+
+    fn learn(&self, queue: &mut Queue, completion: &Completion) {
+        let gone = match (&completion.op.f, completion.outcome) {
+            (Function::Dequeue, Outcome::Ok) => !completion.result.is_nil(),
+            (Function::Enqueue, Outcome::Fail) => true,
+            _ => false,
+        };
+        queue.left -= u64::from(gone).min(queue.left);
+    }
+
+    /// As many removals as there may be elements, and one that finds nothing.
+    fn last(&self, queue: &Queue) -> Vec<Op> {
+        vec![Op::on(Function::Dequeue, &queue.name, Value::Nil); queue.left as usize + 1]
+    }
+
+    /// A queue that redelivers holds more elements than were counted, so dequeues go on until it is empty.
+    fn has_more(&self, completion: &Completion) -> bool {
+        completion.outcome == Outcome::Ok && !completion.result.is_nil()
+    }
+}

@@ -1,0 +1,197 @@
+//! Reads, writes and compare-and-sets of many registers.
+
+use duress_checkers::Judge;
+use duress_checkers::linearizable::Linearizable;
+use duress_checkers::register::{self, RegisterOp};
+use duress_core::history::{Completion, Op, Outcome, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Setting};
+use duress_core::seed::{Decision, Seed};
+use smol_str::{SmolStr, format_smolstr};
+
+use crate::keyed::{Keyed, OWN, Thing, check_mix, drawn};
+use crate::{Generator, PROBES, Size, Small, Workload, small};
+
+/// How often each kind of operation is chosen, relative to the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Mix {
+    /// Weight of reads.
+    pub read: u32,
+    /// Weight of writes.
+    pub write: u32,
+    /// Weight of compare-and-sets.
+    pub cas: u32,
+}
+
+/// What can be chosen.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Options {
+    /// Keys in use at a time; at least one is.
+    pub keys: usize,
+    /// Operations on a key before it is retired.
+    pub ops_per_key: u32,
+    /// What keys are called: this and a number.
+    pub prefix: SmolStr,
+    /// How often each kind of operation is chosen. If all weights are zero: reads only.
+    pub mix: Mix,
+}
+
+static OPTIONS: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("keys", 1..=10_000, 5, "Keys in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("ops_per_key", 1..=1_000, 150, "Operations on a key before it is replaced by a fresh one."),
+    Opt::text(
+        "prefix",
+        "1 to 16 letters, digits, `-` and `_`",
+        is_prefix,
+        "r",
+        "What keys are called: this and a number.",
+    )
+    .reserving(&[PROBES]),
+    Opt::weights(
+        "mix",
+        &["read", "write", "cas"],
+        1_000,
+        &[50, 30, 20],
+        "How often each kind of operation is chosen; of those that aren't named, none.",
+    )
+    .or("read 50, write 30, cas 20 if the target has one", |draft| {
+        Setting::Weights(vec![50, 30, if draft.serves("cas") { 20 } else { 0 }])
+    }),
+];
+
+/// No key's name needs to begin with more than 16 characters.
+fn is_prefix(text: &str) -> bool {
+    let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    !text.is_empty() && text.len() <= 16 && text.chars().all(fits)
+}
+
+impl Options {
+    fn of(options: &Opts) -> Options {
+        let weight = |at: usize| options.weights("mix").get(at).map_or(0, |weight| *weight as u32);
+        Options {
+            keys: options.integer("keys") as usize,
+            ops_per_key: options.integer("ops_per_key") as u32,
+            prefix: options.text("prefix").clone(),
+            mix: Mix { read: weight(0), write: weight(1), cas: weight(2) },
+        }
+    }
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options::of(&Opts::usual(OPTIONS))
+    }
+}
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "register"
+    }
+
+    fn about(&self) -> &'static str {
+        "reads, writes and compare-and-sets of many keys; must be linearizable"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn check(&self, options: &Opts, target: &str, facts: &Facts) -> Result<(), Problem> {
+        let cas = Options::of(options).mix.cas;
+        if cas > 0 && !facts.serves("cas") {
+            let message = format!("workload.mix.cas is {cas}, but a {target} target has no compare-and-set");
+            return Err(Problem::new(&["mix.cas"], message).suggest("set it to 0, or leave it out"));
+        }
+        check_mix(options)
+    }
+
+    fn functions(&self, options: &Opts) -> Vec<&'static str> {
+        let Mix { write, cas, .. } = Options::of(options).mix;
+        // At the end there are reads in any case.
+        [("read", 1), ("write", write), ("cas", cas)].iter().filter(|(_, w)| *w > 0).map(|(name, _)| *name).collect()
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let options = Options::of(options);
+        let (keys, ops_per_key) = (options.keys, options.ops_per_key);
+        Box::new(Keyed::new(Registers(options), keys, ops_per_key, size, seed))
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        vec![Box::new(Linearizable::default())]
+    }
+
+    fn small(&self) -> Option<Small> {
+        Some(Small {
+            names: &["read", "write", "cas"],
+            usual: ["write", "read"],
+            op: |name, number, _| {
+                let value = Value::Text(small::letter(number));
+                let op = match name {
+                    "write" => RegisterOp::Write(value),
+                    // Only the first one succeeds.
+                    "cas" => RegisterOp::Cas { from: Value::Nil, to: value },
+                    _ => RegisterOp::Read,
+                };
+                op.on(small::THING)
+            },
+            promise: "what clients are told is linearizable",
+            broken: "No order of the operations explains what clients saw",
+            judge: &Linearizable { model: register::Register(Value::Nil) },
+        })
+    }
+}
+
+/// Registers, and what is done with them.
+struct Registers(Options);
+
+/// A register in use.
+struct Register {
+    name: SmolStr,
+    /// Values given out; each write or cas of a key carries another one.
+    values: i64,
+    /// What the key was last known to hold; compare-and-sets expect it.
+    last: Value,
+}
+
+impl Thing for Registers {
+    type One = Register;
+
+    fn fresh(&self, number: u64) -> Register {
+        Register { name: format_smolstr!("{}{number}", self.0.prefix), values: 0, last: Value::Nil }
+    }
+
+    fn next(&self, register: &mut Register, decide: impl Fn(u64) -> Decision) -> Op {
+        let Mix { read, write, cas } = self.0.mix;
+        let name = register.name.clone();
+        let kind = drawn(&[read, write, cas].map(u64::from), decide(OWN));
+        if kind == 0 {
+            return RegisterOp::Read.on(name);
+        }
+        register.values += 1;
+        let value = Value::Int(register.values);
+        match kind {
+            1 => RegisterOp::Write(value).on(name),
+            _ => RegisterOp::Cas { from: register.last.clone(), to: value }.on(name),
+        }
+    }
+
+    fn learn(&self, register: &mut Register, completion: &Completion) {
+        if completion.outcome == Outcome::Ok
+            && let Some(op) = RegisterOp::of(&completion.op)
+        {
+            register.last = op.sets().unwrap_or(&completion.result).clone();
+        }
+    }
+
+    fn last(&self, register: &Register) -> Vec<Op> {
+        vec![RegisterOp::Read.on(&register.name)]
+    }
+}

@@ -1,0 +1,33 @@
+//! Workloads in miniature: what a model checker asks of a tiny cluster, one thing after the other, and
+//! what judges the answers in every state.
+
+use duress_checkers::Judge;
+use duress_core::history::{Op, Value};
+use smol_str::{SmolStr, format_smolstr};
+
+/// A workload in miniature. Everything is about one thing: one register, one lock.
+#[derive(Clone, Copy)]
+pub struct Small {
+    /// What can be asked, by name.
+    pub names: &'static [&'static str],
+    /// What the first client asks, and what the second one does.
+    pub usual: [&'static str; 2],
+    /// An operation: that of a name, as the so-manieth of all, for a client that was last given this
+    /// (nothing at first).
+    pub op: fn(&str, usize, &Value) -> Op,
+    /// What must be true of the answers, in words.
+    pub promise: &'static str,
+    /// What is wrong if it isn't, in words that are followed by what clients saw.
+    pub broken: &'static str,
+    /// Tells whether it is. Operations are hours apart, so that a lease is no excuse.
+    pub judge: &'static dyn Judge,
+}
+
+/// The thing that everything is about.
+pub(crate) const THING: &str = "x";
+
+/// A value that no other operation has: a letter, as long as there are some.
+pub(crate) fn letter(number: usize) -> SmolStr {
+    let letter = char::from(b'a' + (number % 26) as u8);
+    if number < 26 { format_smolstr!("{letter}") } else { format_smolstr!("{letter}{}", number / 26) }
+}

@@ -1,0 +1,174 @@
+//! Transactions that are judged by their isolation: on lists (`list-append`) or registers (`rw-register`) of
+//! a group, or such that two at a time tempt a target into a write skew (`write-skew`).
+//!
+//! `multi-register` asks for the same, but here the judge names the anomaly, and the level that is promised
+//! can be chosen. It needs no search, so groups may be large and live long.
+
+use duress_checkers::Judge;
+use duress_checkers::models::transactions::{ISOLATION, Transactions};
+use duress_checkers::transactions::{Kind, Level};
+use duress_core::history::{Function, Op, Value};
+use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Chosen};
+use duress_core::seed::{Decision, Seed};
+
+use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix};
+use crate::multi_register::{Groups, step};
+use crate::{Generator, Size, Workload};
+
+/// What a target promises is what it is judged by.
+const PROMISED: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {
+    Chosen::Name(draft.isolation().unwrap_or("strict-serializable"))
+});
+
+const ALSO_CHECK: &str = "also_check";
+
+static MIXED: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 1..=64, 8, "Lists or registers of a group."),
+    Opt::integer("ops_per_key", 1..=100_000, 400, "Transactions on a group before it is replaced by a fresh one."),
+    Opt::integer(
+        "writes_per_key",
+        1..=1_000_000,
+        16,
+        "Writes to a list or register, after which it is only read; no limit if empty.",
+    )
+    .unset(),
+    Opt::integer("steps", 1..=16, 4, "A transaction has from 1 to so many steps."),
+    Opt::weights(MIX, &["read", "write"], 1_000, &[50, 50], "How often each kind of step is chosen."),
+    PROMISED,
+    Opt::words(ALSO_CHECK, "Further isolation levels that transactions must keep."),
+];
+
+static SKEWED: &[Opt] = &[
+    Opt::concurrency(),
+    Opt::rate(),
+    Opt::ops(),
+    Opt::integer("keys", 1..=10_000, 3, "Groups in use at a time.").shrunk(Shrink::Few),
+    Opt::integer("registers", 2..=16, 2, "Registers of a group: each transaction reads all and writes one."),
+    Opt::integer("ops_per_key", 1..=100_000, 100, "Transactions on a group before it is replaced by a fresh one."),
+    PROMISED,
+];
+
+/// One of these workloads.
+pub enum Plug {
+    /// Reads of lists and appends.
+    Lists,
+    /// Reads and writes of registers.
+    Registers,
+    /// Reads of a whole group and a write of one of it.
+    Skewed,
+}
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        match self {
+            Plug::Lists => "list-append",
+            Plug::Registers => "rw-register",
+            Plug::Skewed => "write-skew",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self {
+            Plug::Lists => {
+                "transactions that append to lists and read them; must keep the isolation level that is promised"
+            }
+            Plug::Registers => {
+                "transactions that write and read registers; must keep the isolation level that is promised"
+            }
+            Plug::Skewed => "transactions that read a group of registers and write one of it; no write skew may show",
+        }
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        match self {
+            Plug::Lists | Plug::Registers => MIXED,
+            Plug::Skewed => SKEWED,
+        }
+    }
+
+    fn check(&self, options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
+        further_levels(options)?;
+        if options.has(MIX) { check_mix(options) } else { Ok(()) }
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["txn"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator> {
+        let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
+        let (keys, ops_per_key, registers) = (keys as usize, ops_per_key as u32, options.integer("registers"));
+        match self {
+            Plug::Lists | Plug::Registers => {
+                let write = if matches!(self, Plug::Lists) { "append" } else { "w" };
+                let (steps, mix) = (options.integer("steps"), options.weights(MIX).to_vec());
+                let writes_per_key = options.maybe_integer("writes_per_key");
+                Box::new(Keyed::new(
+                    Groups { registers, steps, mix, write, writes_per_key },
+                    keys,
+                    ops_per_key,
+                    size,
+                    seed,
+                ))
+            }
+            Plug::Skewed => Box::new(Keyed::new(Skews { registers }, keys, ops_per_key, size, seed)),
+        }
+    }
+
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>> {
+        let kind = if matches!(self, Plug::Lists) { Kind::ListAppend } else { Kind::Register };
+        let further = further_levels(options).unwrap_or_default().into_iter();
+        let further = further.map(|level| Transactions { kind, level: Some(level) });
+        let all = std::iter::once(Transactions::chosen(kind, options)).chain(further);
+        all.map(|judge| Box::new(judge) as Box<dyn Judge>).collect()
+    }
+}
+
+/// The levels of the option `also_check`.
+fn further_levels(options: &Opts) -> Result<Vec<Level>, Problem> {
+    let names = if options.has(ALSO_CHECK) { options.words(ALSO_CHECK) } else { &[] };
+    let unknown = |name| Problem::new(&[ALSO_CHECK], format!("there is no isolation level named {name:?}"));
+    names.iter().map(|name| Level::named(name).ok_or_else(|| unknown(name))).collect()
+}
+
+struct Skews {
+    registers: u64,
+}
+
+pub(crate) struct Pair {
+    first: u64,
+    given: i64,
+}
+
+impl Thing for Skews {
+    type One = Pair;
+
+    fn fresh(&self, number: u64) -> Pair {
+        Pair { first: number.saturating_mul(self.registers), given: 0 }
+    }
+
+    fn next(&self, pair: &mut Pair, decide: impl Fn(u64) -> Decision) -> Op {
+        pair.given += 1;
+        let written = pair.first + decide(OWN).below(self.registers);
+        let mut steps = self.all(pair);
+        steps.push(step("w", written, pair.given.into()));
+        Op::new(Function::Txn, steps)
+    }
+
+    fn last(&self, pair: &Pair) -> Vec<Op> {
+        vec![Op::new(Function::Txn, self.all(pair))]
+    }
+}
+
+impl Skews {
+    /// Reads of the whole group.
+    fn all(&self, pair: &Pair) -> Vec<Value> {
+        (0..self.registers).map(|register| step("r", pair.first + register, Value::Nil)).collect()
+    }
+}

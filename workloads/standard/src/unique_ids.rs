@@ -1,0 +1,54 @@
+//! Ids that must be given out once.
+
+use std::time::Duration;
+
+use duress_checkers::Judge;
+use duress_core::history::{Completion, Function, Op, Value};
+use duress_core::plugin::{Opt, Opts};
+use duress_core::seed::Seed;
+
+use crate::{Generator, Next, Size, Slot, Workload, judged_by};
+
+static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt::rate(), Opt::ops()];
+
+/// The workload.
+pub struct Plug;
+
+impl duress_core::plugin::Workload for Plug {
+    fn name(&self) -> &'static str {
+        "unique-ids"
+    }
+
+    fn about(&self) -> &'static str {
+        "ids are asked for; none is given out twice"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["generate"]
+    }
+}
+
+impl Workload for Plug {
+    fn generator(&self, _options: &Opts, _size: &Size, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(Ids)
+    }
+
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Judge>> {
+        judged_by(&["unique-ids"])
+    }
+}
+
+/// Everybody always asks the same.
+struct Ids;
+
+impl Generator for Ids {
+    fn next(&mut self, _who: Slot, _now: Duration) -> Next {
+        Next::Op(Op::new(Function::Generate, Value::Nil))
+    }
+
+    fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
+}
