@@ -6,13 +6,8 @@
 //! their own order (FIFO), two copies carry out the same operations differently, and never find together again.
 
 mod api;
-mod kit;
 mod machine;
-
-use duress_adapter::{Kit, Machines};
+mod target;
 
 pub use api::{Request, Response};
 pub use machine::{Broadcast, Config, Entry, Message, Tick};
-
-/// The target of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&Machines::<Broadcast>::new()];

@@ -13,15 +13,10 @@
 
 mod accounts;
 mod api;
-mod kit;
 mod machine;
 pub mod paxos;
-
-use duress_adapter::{Kit, Machines};
+mod target;
 
 pub use accounts::Step;
 pub use api::{Ask, Refusal, Request, Response};
 pub use machine::{Commitment, Config, Known, Message, Record, Tick, Transaction};
-
-/// The targets of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&Machines::<Commitment>::new(), &Machines::<paxos::PaxosCommit>::new()];

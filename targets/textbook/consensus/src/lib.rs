@@ -10,8 +10,6 @@
 //!
 //! Clients ask all of them in the same words, as the workload `consensus` does: [`api`].
 
-use duress_adapter::{Kit, Machines};
-
 pub mod api;
 pub mod ben_or;
 pub mod generals;
@@ -19,12 +17,3 @@ pub mod pbft;
 pub mod synod;
 pub mod two_generals;
 mod waiting;
-
-/// The targets of this crate.
-pub static KITS: &[&'static dyn Kit] = &[
-    &Machines::<synod::Synod>::new(),
-    &Machines::<ben_or::BenOr>::new(),
-    &Machines::<generals::Generals>::new(),
-    &Machines::<pbft::Pbft>::new(),
-    &Machines::<two_generals::TwoGenerals>::new(),
-];

@@ -15,14 +15,9 @@
 //! improved algorithm for decentralized extrema-finding in circular configurations of processes (1979).
 
 mod api;
-mod kit;
 mod machine;
-
-use duress_adapter::{Kit, Machines};
+mod target;
 
 pub use api::{Ask, Refusal, Request, Response};
-pub use kit::random_ring;
 pub use machine::{By, Config, Election, Message, Record, Tick};
-
-/// The target of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&Machines::<Election>::new()];
+pub use target::random_ring;

@@ -8,12 +8,7 @@
 //!
 //! Clients ask it whom it suspects, as the workload `suspicions` does.
 
-mod kit;
 mod machine;
-
-use duress_adapter::{Kit, Machines};
+mod target;
 
 pub use machine::{Config, Detector, Here, Tick};
-
-/// The target of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&Machines::<Detector>::new()];

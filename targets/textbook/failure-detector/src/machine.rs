@@ -9,7 +9,7 @@ use duress_target_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::kit::{PING, SUSPECTS};
+use crate::target::{PING, SUSPECTS};
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -10,18 +10,8 @@
 //!
 //! Clients ask all of them in the same words: [`api`].
 
-use duress_adapter::{Kit, Machines};
-
 pub mod api;
 pub mod coordinator;
 pub mod maekawa;
 pub mod ricart_agrawala;
 pub mod ring;
-
-/// The targets of this crate.
-pub static KITS: &[&'static dyn Kit] = &[
-    &Machines::<ring::Ring>::new(),
-    &Machines::<ricart_agrawala::RicartAgrawala>::new(),
-    &Machines::<coordinator::Coordinator>::new(),
-    &Machines::<maekawa::Maekawa>::new(),
-];

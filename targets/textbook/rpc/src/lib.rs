@@ -7,12 +7,7 @@
 //! Source: A. Birrell and B. Nelson, Implementing remote procedure calls (1984), section 3; B. Lampson, Hints for computer
 //! system design (1983), section 4 ("end-to-end").
 
-mod kit;
 mod machine;
-
-use duress_adapter::{Kit, Machines};
+mod target;
 
 pub use machine::{Calls, Config, Record, Remembers, Request};
-
-/// The target of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&Machines::<Calls>::new()];

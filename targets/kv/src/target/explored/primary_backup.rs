@@ -5,7 +5,7 @@ use duress_target_api::{Explored, Machine, Pace};
 use super::{NOW, command_words};
 use crate::primary_backup::{Config, Failover, Message, PrimaryBackup, Ruling, Tick};
 
-pub(in crate::kit) fn explored() -> Explored<PrimaryBackup> {
+pub(in crate::target) fn explored() -> Explored<PrimaryBackup> {
     // Backups learn from a heartbeat that they are in sync in their present life.
     Explored { tamed, paces, wound_up: true, message, timer, ..Explored::default() }
 }

@@ -5,7 +5,7 @@ use duress_target_api::{Explored, Machine, Pace, Role};
 use super::{NOW, command_words};
 use crate::paxos::{Ballot, Config, Message, Paxos, Timer};
 
-pub(in crate::kit) fn explored() -> Explored<Paxos> {
+pub(in crate::target) fn explored() -> Explored<Paxos> {
     Explored { paces, round, message, timer, ..Explored::default() }
 }
 

@@ -4,7 +4,7 @@ use duress_target_api::{Explored, Pace};
 
 use crate::quorum::{Answer, Ask, Config, Message, Quorum, Tick};
 
-pub(in crate::kit) fn explored() -> Explored<Quorum> {
+pub(in crate::target) fn explored() -> Explored<Quorum> {
     Explored { paces, message, timer, ..Explored::default() }
 }
 
