@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+pub use duress_testkit_macros::requires;
 use libtest_mimic::{Arguments, Conclusion, Failed, Trial};
 
 /// One test.

@@ -1,0 +1,70 @@
+//! An attribute that marks a test as ignored on machines that cannot run it.
+//!
+//! libtest cannot skip a test at run time, so requirements are probed at compile time.
+
+mod probe;
+
+use proc_macro::{TokenStream, TokenTree};
+
+/// Adds `#[ignore = "requires ..."]` to a test if one of the listed requirements is missing.
+///
+/// | requirement | met when |
+/// |---|---|
+/// | `"etcd"` | the program is on `PATH`, or in `/usr/sbin` or `/sbin` |
+/// | `"/usr/lib/postgresql/*/bin/initdb"` | the path exists; a component may end in `*` |
+/// | `"$MYSQLD"` | the environment variable is set |
+/// | `"a\|b"` | either requirement is met |
+/// | `"root"` | the effective user is root |
+/// | `"userns"` | local clusters can run: namespaces can be created and `/dev/net/tun` opens |
+/// | `"fuse"` | `/dev/fuse` opens |
+/// | `"ptrace"` | processes other than descendants can be traced |
+///
+/// No test is ignored when `CI` is set. Cargo rebuilds the tests when `CI` or a required variable
+/// changes, but not when a program is installed: touch the test file or pass `--include-ignored`.
+#[proc_macro_attribute]
+pub fn requires(arguments: TokenStream, test: TokenStream) -> TokenStream {
+    let prefix = match parse(arguments) {
+        Some(requirements) => expand(&requirements, std::env::var_os("CI").is_some()),
+        None => r#"compile_error!("`requires` takes one or more string literals");"#.to_owned(),
+    };
+    let mut output: TokenStream = prefix.parse().expect("the generated code is valid Rust");
+    output.extend(test);
+    output
+}
+
+fn parse(arguments: TokenStream) -> Option<Vec<String>> {
+    let is_comma = |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if *punct == ',');
+    let unquote = |token: TokenTree| Some(token.to_string().strip_prefix('"')?.strip_suffix('"')?.to_owned());
+    let requirements: Vec<_> =
+        arguments.into_iter().filter(|token| !is_comma(token)).map(unquote).collect::<Option<_>>()?;
+    (!requirements.is_empty()).then_some(requirements)
+}
+
+/// Returns the code that precedes the test.
+fn expand(requirements: &[String], in_ci: bool) -> String {
+    // `option_env!` makes Cargo track a variable; reading it inside the macro does not.
+    let variables = requirements.iter().flat_map(|any| any.split('|')).filter_map(|name| name.strip_prefix('$'));
+    let mut code = String::new();
+    for variable in variables.chain(["CI"]) {
+        code += &format!("const _: Option<&str> = option_env!({variable:?});");
+    }
+    let missing: Vec<&str> =
+        requirements.iter().map(String::as_str).filter(|name| !in_ci && !probe::is_met(name)).collect();
+    if !missing.is_empty() {
+        code += &format!("#[ignore = {:?}]", format!("requires {}", missing.join(", ")));
+    }
+    code
+}
+
+#[cfg(test)]
+mod tests {
+    use super::expand;
+
+    #[test]
+    fn missing_requirements_ignore_the_test_except_in_ci() {
+        let requirements = ["sh", "no-such-program", "$NO_SUCH_VARIABLE"].map(String::from);
+        assert!(expand(&requirements, false).ends_with(r#"#[ignore = "requires no-such-program, $NO_SUCH_VARIABLE"]"#));
+        assert!(!expand(&requirements, true).contains("ignore"));
+        assert!(!expand(&requirements[..1], false).contains("ignore"));
+    }
+}
