@@ -98,7 +98,8 @@ fn read_lines(mut from: &mut dyn BufRead) -> Result<Stored, ReadError> {
 }
 
 /// The error without its position, which we give in our own words.
-pub(crate) fn message(error: &serde_json::Error) -> String {
+#[doc(hidden)]
+pub fn message(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.rfind(" at line ") {
         Some(end) => text[..end].to_string(),

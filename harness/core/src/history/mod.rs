@@ -3,16 +3,20 @@
 //!
 //! This crate knows nothing of how a history comes about or how it is judged. [`Event`] is the
 //! unit; [`jsonl`] is the stored form, one JSON object per line, readable after any crash up to
-//! the last complete line. [`formats`] reads the histories of other tools.
+//! the last complete line. `duress-formats` reads the histories of other tools.
 
+pub mod conventions;
 mod event;
-pub mod formats;
+mod format;
+mod imported;
 pub mod jsonl;
 pub mod observed;
 mod op;
 mod operation;
-mod pair;
+pub mod packed;
+mod pairing;
 pub mod registers;
+pub mod syntax;
 pub mod transactions;
 mod value;
 
@@ -20,9 +24,11 @@ pub use event::{
     Client, Completion, Event, EventKind, Evidence, Fact, FaultEvent, Header, Invocation, NodeReport, Outcome, Phase,
     Sample, Stage, kills, takes_down,
 };
+pub use format::Format;
+pub use imported::{Account, Converted, Imported, Name, NemesisEntry, Remark};
 pub use op::{Function, Op, PROBES, Process};
 pub use operation::{Conventions, Failed, Known, Moment, NilRead, Operation};
-pub use pair::{Malformed, operations};
+pub use pairing::{Malformed, operations};
 pub use value::Value;
 
 /// The name of a host: a node (`n1`) or a client host (`c1`).

@@ -60,6 +60,7 @@ fn is_one_word(name: &str) -> bool {
 
 impl Function {
     /// The function of a name.
+    #[inline]
     pub fn named(name: &str) -> Function {
         match name {
             "read" | "r" => Function::Read,
@@ -89,6 +90,7 @@ impl Function {
     }
 
     /// Its name.
+    #[inline]
     pub fn name(&self) -> &str {
         match self {
             Function::Read => "read",
@@ -111,6 +113,7 @@ impl Function {
     }
 
     /// Whether it asks without changing anything.
+    #[inline]
     pub fn reads(&self) -> bool {
         matches!(self, Function::Read | Function::Get)
     }
@@ -219,6 +222,7 @@ impl Op {
 
     /// What a success without a result says: of what [only changes something](Op::only_changes) that it was done
     /// as asked, which is the argument, as Jepsen repeats it; of anything else that nothing came back.
+    #[inline]
     pub fn unsaid(&self) -> &Value {
         if self.only_changes() { &self.value } else { &Value::Nil }
     }

@@ -67,6 +67,7 @@ pub struct History {
 }
 
 /// What a number stands for.
+#[inline]
 pub fn value(number: u32) -> Value {
     match number {
         NIL => Value::Nil,

@@ -42,11 +42,13 @@
 pub mod docs;
 pub mod duration;
 mod facts;
-mod opt;
-mod opts;
-mod plugs;
+mod options;
+mod problem;
+mod registry;
+mod traits;
 
 pub use facts::{Bug, Facts, Group, NO_BUG, Rule};
-pub use opt::{CONCURRENCY, Kind, OPS, Opt, RATE, Shrink, Usual};
-pub use opts::{Draft, Opts, Value};
-pub use plugs::{Judge, Plugs, Problem, Target, Workload};
+pub use options::{CONCURRENCY, Draft, Kind, OPS, Opt, Opts, RATE, Shrink, Usual, Value};
+pub use problem::Problem;
+pub use registry::{Judge, Plugs};
+pub use traits::{Target, Workload};

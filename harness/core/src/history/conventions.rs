@@ -1,0 +1,95 @@
+//! The default meaning of nil reads and failures in each format, and of function names in foreign histories.
+
+use crate::history::{Conventions, Failed, Format, Function, NilRead, Operation, Outcome, Value};
+
+impl Conventions {
+    /// The defaults of a format for histories of registers; see [`Conventions::for_operations`].
+    pub fn of(format: Format) -> Conventions {
+        match format {
+            Format::JepsenLog => Conventions { nil_read: NilRead::Unset, failed: Failed::Assert },
+            Format::Edn | Format::HistoryText => Conventions { nil_read: NilRead::Unknown, failed: Failed::Drop },
+            _ => Conventions::OWN,
+        }
+    }
+
+    /// The defaults of a format for these operations. A nil read tells nothing in Knossos's register histories, and
+    /// in a history without any values, which must not pass for valid.
+    pub fn for_operations(format: Format, operations: &[Operation]) -> Conventions {
+        let default = Conventions::of(format);
+        let is_knossos = default.nil_read == NilRead::Unknown && operations.iter().all(is_on_registers);
+        let tells_nothing = is_knossos || (format != Format::JsonLines && lacks_values(operations));
+        Conventions { nil_read: if tells_nothing { NilRead::Unknown } else { NilRead::Unset }, ..default }
+    }
+}
+
+/// Whether one of Knossos's register models has this operation. Its multi-register spells steps `:read` and `:write`.
+fn is_on_registers(operation: &Operation) -> bool {
+    let is_step = |step: &Value| matches!(step.as_sequence(), Some([Value::Keyword(name), ..]) if name == "read" || name == "write");
+    match operation.op.f {
+        Function::Read | Function::Write | Function::Cas => true,
+        Function::Txn => operation.op.value.as_sequence().is_some_and(|steps| steps.iter().all(is_step)),
+        _ => false,
+    }
+}
+
+/// Whether a history writes and reads, and yet no operation has a value.
+pub fn lacks_values(operations: &[Operation]) -> bool {
+    operations.iter().all(|o| o.op.value.is_nil() && o.result.as_ref().is_none_or(Value::is_nil))
+        && operations.iter().any(|o| repeats(&o.op.f) || o.op.f == Function::Append)
+        && operations.iter().any(|o| only_gives(&o.op.f) && o.outcome == Outcome::Ok)
+}
+
+/// Whether a name is one of those that people have for putting something into a collection.
+pub fn puts_in(name: &str) -> bool {
+    const NAMES: [&str; 17] = [
+        "addfirst",
+        "addlast",
+        "broadcast",
+        "enq",
+        "enqueue",
+        "enqueueback",
+        "enqueuefront",
+        "insert",
+        "lpush",
+        "offer",
+        "produce",
+        "push",
+        "pushback",
+        "pushfront",
+        "pushleft",
+        "pushright",
+        "rpush",
+    ];
+    NAMES.contains(&plain(name).as_str())
+}
+
+/// Whether completions of such operations repeat the argument.
+#[inline]
+pub fn repeats(function: &Function) -> bool {
+    match function {
+        Function::Write | Function::Put | Function::Cas | Function::Add | Function::Enqueue | Function::Transfer => {
+            true
+        }
+        Function::Other(name) => puts_in(name),
+        _ => false,
+    }
+}
+
+/// Whether an operation takes nothing and only gives something back, so that the one value that stands
+/// with it is its result.
+#[inline]
+pub fn only_gives(function: &Function) -> bool {
+    match function {
+        Function::Read | Function::Get | Function::Dequeue | Function::Drain | Function::Generate => true,
+        Function::Other(name) => {
+            let begins = |word: &str| name.starts_with(word);
+            !repeats(function) && (["pop", "peek", "poll", "deq", "take", "extract"].into_iter().any(begins))
+        }
+        _ => false,
+    }
+}
+
+/// A name without what only some spell: `try-lock`, `try_lock` and `tryLock` are one.
+pub fn plain(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}

@@ -1,0 +1,101 @@
+//! The names of the history formats. Their readers and writers are in `duress-formats`.
+
+/// A way of writing a history down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Format {
+    /// Our own, one JSON object per line: the events of [`crate::history::jsonl`].
+    JsonLines,
+    /// Operation maps in JSON, one after the other or in one array. elle-cli's users have it; ours
+    /// for operations of any model.
+    Json,
+    /// Operation maps in EDN, one after the other or in one vector or list. Jepsen, Knossos,
+    /// Maelstrom and elle-cli write it.
+    Edn,
+    /// Jepsen's log: `INFO  jepsen.util - 4<TAB>:invoke<TAB>:cas<TAB>[2 4]`.
+    JepsenLog,
+    /// Jepsen's `history.txt`: the same columns, without the log's prefix.
+    HistoryText,
+    /// Porcupine's key-value text: EDN maps with `:key`, and `get`, `put` and `append`.
+    Porcupine,
+    /// One record per operation, with the times of its call and return, in JSON.
+    Records,
+    /// The same as comma-separated values.
+    Csv,
+    /// Calls and returns of methods, a line each: `[1] call push(5)`. Violat and LiMo write it.
+    Calls,
+    /// `operation value start end`, a line per operation. PolyLin writes it.
+    Intervals,
+    /// Transactions on registers, `w(key,value,session,transaction)` a line. Plume and PolySI have it.
+    Plume,
+    /// The same in blocks: a line of `-` between transactions, one of `=` between sessions. AWDIT's tests.
+    Sessions,
+    /// The same as DBCop's `history.bincode`, which is told by its bytes when it is read.
+    DbCop,
+}
+
+impl Format {
+    /// Every format.
+    pub const ALL: [Format; 13] = [
+        Format::JsonLines,
+        Format::Json,
+        Format::Edn,
+        Format::JepsenLog,
+        Format::HistoryText,
+        Format::Porcupine,
+        Format::Records,
+        Format::Csv,
+        Format::Calls,
+        Format::Intervals,
+        Format::Plume,
+        Format::Sessions,
+        Format::DbCop,
+    ];
+
+    /// Whether histories can be written so, and not only read.
+    pub fn can_be_written(self) -> bool {
+        !matches!(self, Format::Records | Format::Csv | Format::Calls | Format::Intervals)
+    }
+
+    /// Its short stable name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Format::JsonLines => "jsonl",
+            Format::Json => "json",
+            Format::Edn => "edn",
+            Format::JepsenLog => "jepsen-log",
+            Format::HistoryText => "history-text",
+            Format::Porcupine => "porcupine",
+            Format::Records => "records",
+            Format::Csv => "csv",
+            Format::Calls => "calls",
+            Format::Intervals => "intervals",
+            Format::Plume => "plume",
+            Format::Sessions => "sessions",
+            Format::DbCop => "dbcop",
+        }
+    }
+
+    /// The format of a name.
+    pub fn named(name: &str) -> Option<Format> {
+        Format::ALL.into_iter().find(|format| format.name() == name)
+    }
+
+    /// What it is, in a line.
+    pub fn about(self) -> &'static str {
+        match self {
+            Format::JsonLines => "Duress's own events, one JSON object per line (a run's history.jsonl)",
+            Format::Json => "operation maps in JSON, one after the other or in an array, as elle-cli reads them",
+            Format::Edn => "operation maps in EDN, as Jepsen, Maelstrom, Knossos and elle-cli write them",
+            Format::JepsenLog => "Jepsen's log (jepsen.log), other lines passed over",
+            Format::HistoryText => "Jepsen's and Maelstrom's history.txt: process, type, f, value, error",
+            Format::Porcupine => "Porcupine's key-value text: EDN maps with :key, and get, put, append",
+            Format::Records => "JSON with one record per operation, with its call and return time (read only)",
+            Format::Csv => "comma-separated values, one line per operation, likewise (read only)",
+            Format::Calls => "calls and returns of methods, as Violat and LiMo write them (read only)",
+            Format::Intervals => "operation, value, start and end, as PolyLin writes them (read only)",
+            Format::Plume => "w(key,value,session,transaction), a line each, as Plume and PolySI have transactions",
+            Format::Sessions => "w key value, with lines of - and = between, as AWDIT's tests have transactions",
+            Format::DbCop => "DBCop's history.bincode",
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! A history that is either packed or expanded, behind one interface.
+
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
+use super::counts::Counts;
+use super::entries::Entries;
+use super::numeric::{Numbers, Part, Plain};
+use super::table::Table;
+use crate::history::transactions::{self, OPEN};
+use crate::history::{Format, Imported, Moment, Operation, Outcome, Process};
+
+/// An operation without its values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outline {
+    /// See [`Operation::process`].
+    pub process: Process,
+    /// See [`Operation::outcome`].
+    pub outcome: Outcome,
+    /// See [`Operation::invoked`].
+    pub invoked: Moment,
+    /// See [`Operation::completed`].
+    pub completed: Option<Moment>,
+}
+
+impl From<&Operation> for Outline {
+    fn from(&Operation { process, outcome, invoked, completed, .. }: &Operation) -> Outline {
+        Outline { process, outcome, invoked, completed }
+    }
+}
+
+/// The operations of a history.
+#[derive(Debug)]
+#[doc(hidden)]
+pub enum Form {
+    Table(Table),
+    /// Invariant: the numbers are [`Numbers::Transactions`].
+    Transactions(Box<Plain>, Entries),
+}
+
+/// A history in the most compact form that can hold it.
+#[derive(Debug)]
+pub struct Compact {
+    /// Has all operations if `form` is `None`.
+    sample: Imported,
+    counts: Counts,
+    form: Option<Form>,
+    expanded: OnceLock<Imported>,
+}
+
+impl From<Imported> for Compact {
+    /// O(n log n).
+    fn from(history: Imported) -> Compact {
+        fn distinct<T: Ord>(mut all: Vec<T>) -> usize {
+            all.sort_unstable();
+            all.dedup();
+            all.len()
+        }
+        let operations = &history.operations;
+        let ended = |outcome| operations.iter().filter(|operation| operation.outcome == outcome).count();
+        let counts = Counts {
+            operations: operations.len(),
+            ok: ended(Outcome::Ok),
+            failed: ended(Outcome::Fail),
+            processes: distinct(operations.iter().map(|operation| operation.process).collect()),
+            keys: distinct(operations.iter().filter_map(|operation| operation.op.key.as_ref()).collect()),
+        };
+        Compact { sample: history, counts, form: None, expanded: OnceLock::new() }
+    }
+}
+
+impl Compact {
+    /// A packed history. `sample` has an example of each kind of operation.
+    #[doc(hidden)]
+    pub fn packed(sample: Imported, counts: Counts, form: Form) -> Compact {
+        Compact { sample, counts, form: Some(form), expanded: OnceLock::new() }
+    }
+
+    /// The size of the history.
+    pub fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// Whether the operations are held in arrays of numbers.
+    pub fn is_packed(&self) -> bool {
+        self.form.is_some()
+    }
+
+    /// The history with enough operations to infer its model. It has them all unless the history
+    /// [is packed](Compact::is_packed). Its other fields describe the whole history.
+    pub fn sample(&self) -> &Imported {
+        &self.sample
+    }
+
+    /// The rows of a packed history without transactions.
+    pub fn table(&self) -> Option<&Table> {
+        let Some(Form::Table(table)) = &self.form else { return None };
+        Some(table)
+    }
+
+    /// Builds the input of the register engine from a packed history of registers. O(n).
+    pub fn registers(&self) -> Option<Plain> {
+        Plain::of_registers(self.table()?, &self.sample, self.counts)
+    }
+
+    /// The input of the transaction engine, for a packed history of transactions.
+    pub fn transactions(&self) -> Option<&Plain> {
+        let Some(Form::Transactions(plain, _)) = &self.form else { return None };
+        Some(plain)
+    }
+
+    /// The operation with an index, without its values. Allocates nothing.
+    ///
+    /// # Panics
+    /// If there is no such operation.
+    #[inline]
+    pub fn outline(&self, at: usize) -> Outline {
+        let (process, outcome, invoked, completed, entries) = match &self.form {
+            None => return Outline::from(&self.sample.operations[at]),
+            Some(Form::Table(table)) => {
+                let row = &table.rows()[at];
+                (row.process, row.outcome, row.invoked, row.completed, &table.entries)
+            }
+            Some(Form::Transactions(plain, entries)) => {
+                let txn = &transactions_of(plain).transactions[at];
+                (txn.process, txn.outcome, txn.invoked, txn.completed, entries)
+            }
+        };
+        let mut invoked = entries.moment(invoked);
+        if self.sample.format == Format::Plume {
+            // An entry of Plume text is a whole transaction, however many lines it has.
+            invoked.index = at as u64;
+        }
+        let completed = (completed != OPEN).then(|| entries.moment(completed));
+        Outline { process: Process(process.into()), outcome, invoked, completed }
+    }
+
+    /// The operation with an index.
+    ///
+    /// # Panics
+    /// If there is no such operation.
+    pub fn operation(&self, at: usize) -> Cow<'_, Operation> {
+        match &self.form {
+            None => Cow::Borrowed(&self.sample.operations[at]),
+            Some(Form::Table(table)) => Cow::Owned(table.operation(&table.rows()[at])),
+            Some(Form::Transactions(plain, entries)) => {
+                let Outline { invoked, completed, .. } = self.outline(at);
+                let error = completed.and_then(|end| entries.error(end.index as u32)).cloned();
+                Cow::Owned(Operation { invoked, completed, error, ..transactions_of(plain).operation(at) })
+            }
+        }
+    }
+
+    /// The history with only the operations that have these indices.
+    ///
+    /// # Panics
+    /// If one of them does not exist.
+    pub fn select(&self, numbers: Vec<usize>) -> Part {
+        let operations = numbers.iter().map(|at| self.operation(*at).into_owned()).collect();
+        let Imported { format, conventions, entries, independent, truncated, .. } = self.sample;
+        let (nemesis, events, account) =
+            (self.sample.nemesis.clone(), self.sample.events.clone(), self.sample.account.clone());
+        let history =
+            Imported { format, conventions, operations, nemesis, entries, independent, events, truncated, account };
+        Part { history, numbers }
+    }
+
+    /// The history with all its operations. A packed history is expanded on the first call.
+    pub fn expanded(&self) -> &Imported {
+        match self.form {
+            None => &self.sample,
+            Some(_) => self.expanded.get_or_init(|| self.select((0..self.counts.operations).collect()).history),
+        }
+    }
+
+    /// [`expanded`](Compact::expanded), by value.
+    pub fn into_expanded(self) -> Imported {
+        self.expanded();
+        self.expanded.into_inner().unwrap_or(self.sample)
+    }
+}
+
+fn transactions_of(plain: &Plain) -> &transactions::History {
+    match &plain.history {
+        Numbers::Transactions(history) => history,
+        Numbers::Registers(_) => unreachable!("Form::Transactions holds transactions"),
+    }
+}

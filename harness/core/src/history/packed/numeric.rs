@@ -1,0 +1,81 @@
+//! The numeric input of the register engine and the transaction engine.
+
+use super::counts::Counts;
+use super::table::Table;
+use crate::history::registers::{self, Action, PENDING};
+use crate::history::{Imported, transactions};
+
+/// A history in numbers.
+#[derive(Debug)]
+pub enum Numbers {
+    /// Of registers, without the operations that carry no information.
+    Registers(registers::History),
+    /// Of transactions.
+    Transactions(transactions::History),
+}
+
+/// A long history as the input of the register engine or the transaction engine.
+#[derive(Debug)]
+pub struct Plain {
+    /// The operations.
+    pub history: Numbers,
+    /// The history as the general reader returns it, but with only an example of each kind of operation.
+    pub examples: Imported,
+    /// The number of all operations, of those that succeeded, and of those that failed.
+    pub operations: [usize; 3],
+    /// The number of processes.
+    pub processes: usize,
+    /// The number of keys; 0 in a history without them.
+    pub keys: usize,
+    /// The rows behind a history of registers, for [`Plain::on_keys`].
+    table: Option<Table>,
+    /// The number of keys with an informative operation; 1 in a history without keys.
+    pub parts: usize,
+    /// The number of operations that carry no information.
+    pub silent: usize,
+    /// The number of entries of the nemesis.
+    pub others: usize,
+}
+
+impl Plain {
+    #[doc(hidden)]
+    pub fn new(history: Numbers, examples: Imported, counts: Counts) -> Plain {
+        let Counts { operations, ok, failed, processes, keys } = counts;
+        let (operations, others) = ([operations, ok, failed], examples.nemesis.len());
+        Plain { history, examples, operations, processes, keys, table: None, parts: 1, silent: 0, others }
+    }
+
+    /// A history of registers that keeps its rows. `None` if the table holds other operations.
+    #[doc(hidden)]
+    pub fn with_table(table: Table, sample: &Imported, counts: Counts) -> Option<Plain> {
+        Plain::of_registers(&table, sample, counts).map(|plain| Plain { table: Some(table), ..plain })
+    }
+
+    /// The operations on the keys with these numbers. `None` if a key does not exist or the rows were not kept.
+    pub fn on_keys(&self, keys: &[u32]) -> Option<Part> {
+        let table = self.table.as_ref().filter(|_| keys.iter().all(|key| (*key as usize) < self.keys))?;
+        let numbers = table.on_keys(keys);
+        let operations = numbers.iter().map(|at| table.operation(&table.rows[*at])).collect();
+        Some(Part { history: Imported { operations, ..self.examples.clone() }, numbers })
+    }
+
+    /// `None` unless all operations are on registers and one of them observes a value.
+    pub(super) fn of_registers(table: &Table, sample: &Imported, counts: Counts) -> Option<Plain> {
+        let history = table.registers(sample.conventions)?;
+        history.operations.iter().find(|call| call.returned != PENDING && !matches!(call.action, Action::Write(_)))?;
+        let mut is_used = vec![false; history.keys as usize];
+        history.operations.iter().for_each(|call| is_used[call.key as usize] = true);
+        let parts = is_used.into_iter().filter(|is_used| *is_used).count();
+        let silent = counts.operations - history.operations.len();
+        Some(Plain { parts, silent, ..Plain::new(Numbers::Registers(history), sample.clone(), counts) })
+    }
+}
+
+/// Some of a history's operations.
+#[derive(Debug)]
+pub struct Part {
+    /// The operations, as the general reader returns them.
+    pub history: Imported,
+    /// The index of each in the whole history.
+    pub numbers: Vec<usize>,
+}

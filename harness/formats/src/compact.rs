@@ -1,0 +1,43 @@
+//! Reads a history of any format for checking: by the fast path if possible, else by the general reader.
+
+use std::io::{self, Read};
+
+use crate::error::ReadError;
+use crate::fast_path::{self, Attempt, Parsed};
+use crate::{Options, read_again, read_from};
+
+pub use duress_core::history::packed::{Compact, Counts, Outline, Row, Table, Verb};
+
+/// Opens an input a second time.
+pub type Reopen<'r> = &'r dyn Fn() -> io::Result<Box<dyn Read + 'r>>;
+
+/// Reads a history, compressed or not. The result [expands](Compact::expanded) to that of [`read_from`].
+///
+/// The fast path may give up late. Without `reopen`, the text is therefore kept in memory until it is read.
+///
+/// # Errors
+/// As for [`read_from`].
+pub fn read<'r>(from: impl Read + 'r, reopen: Option<Reopen<'r>>, options: &Options) -> Result<Compact, ReadError> {
+    read_in_blocks(fast_path::BLOCK, Box::new(from), reopen, options)
+}
+
+pub(crate) fn read_in_blocks<'r>(
+    size: usize,
+    from: Box<dyn Read + 'r>,
+    reopen: Option<Reopen<'r>>,
+    options: &Options,
+) -> Result<Compact, ReadError> {
+    let Attempt { parsed, text, is_spent } = fast_path::attempt(size, from, options, reopen.is_none())?;
+    if let Some(Parsed { sample, counts, form }) = parsed {
+        return Ok(Compact::packed(sample, counts, form));
+    }
+    let unreadable = |error| ReadError { line: 0, column: 0, message: format!("can't read the history: {error}") };
+    let history = match reopen.filter(|_| is_spent) {
+        Some(reopen) => {
+            drop(text);
+            read_from(reopen().map_err(unreadable)?, options)
+        }
+        None => read_again(text, options),
+    };
+    history.map(Compact::from)
+}

@@ -1,0 +1,203 @@
+//! Cuts a text into blocks of whole lines, and has several threads scan them.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use duress_core::history::Format;
+use duress_core::history::packed::Entries;
+
+use super::block::{Block, Order, Together};
+use crate::Options;
+
+/// The most threads that scan blocks.
+const MAX_THREADS: usize = 16;
+
+/// A text that is read in blocks.
+pub(super) struct Feed<'r> {
+    text: Box<dyn Read + 'r>,
+    /// The length of a block, in bytes.
+    size: usize,
+    /// The blocks that were scanned, if `keep` is set.
+    kept: Vec<Arc<Vec<u8>>>,
+    keep: bool,
+    /// Whether a block was scanned and not kept.
+    pub(super) is_spent: bool,
+    /// The start of the next block.
+    rest: Vec<u8>,
+    /// How many more bytes the text may have.
+    left: u64,
+    error: Option<io::Error>,
+    /// Whether the order of the text holds even where times contradict it.
+    ignores_times: bool,
+}
+
+impl<'r> Feed<'r> {
+    pub(super) fn new(text: Box<dyn Read + 'r>, size: usize, options: &Options, keep: bool) -> Feed<'r> {
+        let (kept, rest, left) = (Vec::new(), Vec::new(), options.max_bytes);
+        let ignores_times = options.order == crate::Order::Text;
+        Feed { text, size, kept, keep, is_spent: false, rest, left, error: None, ignores_times }
+    }
+
+    /// The text that was kept, followed by the text that was not read yet.
+    pub(super) fn into_text(self) -> Box<dyn Read + 'r> {
+        let kept = self.kept.into_iter().map(Arc::unwrap_or_clone).chain([self.rest]).map(io::Cursor::new);
+        let kept = Chunks { next: kept.collect::<Vec<_>>().into_iter(), open: io::Cursor::default() };
+        match self.error {
+            Some(error) => Box::new(kept.chain(Broken(Some(error)))),
+            None => Box::new(kept.chain(self.text)),
+        }
+    }
+
+    /// The first block, if the text fills it. The block stays in the feed.
+    pub(super) fn first(&mut self) -> Option<Vec<u8>> {
+        let first = self.next()?;
+        self.rest.splice(0..0, first.iter().copied());
+        (self.rest.len() >= self.size).then_some(first)
+    }
+
+    /// The next block, which is empty at the end. `None` after an error, or if a line or the text is too long.
+    fn next(&mut self) -> Option<Vec<u8>> {
+        let mut block = Vec::with_capacity(self.size + 64);
+        block.append(&mut self.rest);
+        let wanted = (self.size - block.len()) as u64;
+        match (&mut self.text).take(wanted).read_to_end(&mut block) {
+            Ok(read) => {
+                let ended = (read as u64) < wanted;
+                let end = if ended { Some(block.len()) } else { memchr::memrchr(b'\n', &block).map(|at| at + 1) };
+                let left = self.left.checked_sub(read as u64);
+                self.left = left.unwrap_or_default();
+                if let Some(end) = end.filter(|_| left.is_some()) {
+                    self.rest.extend_from_slice(&block[end..]);
+                    block.truncate(end);
+                    return Some(block);
+                }
+            }
+            Err(error) => self.error = Some(error),
+        }
+        self.rest = block;
+        None
+    }
+
+    /// Scans the whole text. `None` if it needs the general reader.
+    pub(super) fn scan<T: Together>(&mut self, format: Format) -> Option<(T, Entries)> {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
+        let (give, take) = sync_channel(threads * 2);
+        let crew = Crew::<T> { format, work: Mutex::new(take), failed: AtomicBool::new(false), done: Mutex::default() };
+        let mut whole = false;
+        self.is_spent = !self.keep;
+        std::thread::scope(|scope| {
+            for _ in 0..threads {
+                scope.spawn(|| crew.work());
+            }
+            for number in 0.. {
+                let Some(block) = self.next().map(Arc::new) else { break };
+                self.kept.extend(self.keep.then(|| block.clone()));
+                whole = block.is_empty();
+                if whole || crew.failed.load(Ordering::Relaxed) || give.send((number, block)).is_err() {
+                    break;
+                }
+            }
+            drop(give);
+        });
+        let Done { together, entries, order, waiting, .. } =
+            crew.done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let is_in_order = self.ignores_times || !order.contradicts();
+        (whole && waiting.is_empty() && !crew.failed.into_inner() && is_in_order).then_some((together, entries))
+    }
+}
+
+/// Several texts, one after the other, each let go when it was read.
+struct Chunks {
+    open: io::Cursor<Vec<u8>>,
+    next: std::vec::IntoIter<io::Cursor<Vec<u8>>>,
+}
+
+impl Read for Chunks {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let read = self.open.read(into)?;
+            if read > 0 || into.is_empty() {
+                return Ok(read);
+            }
+            match self.next.next() {
+                Some(next) => self.open = next,
+                None => return Ok(0),
+            }
+        }
+    }
+}
+
+/// What can't be read on, for the reason that it couldn't before.
+struct Broken(Option<io::Error>);
+
+impl Read for Broken {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        self.0.take().map_or(Ok(0), Err)
+    }
+}
+
+/// A part of the text and its number.
+type Numbered = (usize, Arc<Vec<u8>>);
+
+/// Threads that read blocks in any order, and put together what they say in the order of the text.
+struct Crew<T: Together> {
+    format: Format,
+    work: Mutex<Receiver<Numbered>>,
+    failed: AtomicBool,
+    done: Mutex<Done<T>>,
+}
+
+struct Done<T: Together> {
+    together: T,
+    entries: Entries,
+    order: Order,
+    /// The number of the next block to be put together, and those that must wait for it.
+    next: usize,
+    waiting: BTreeMap<usize, Block<T::Lines>>,
+}
+
+impl<T: Together> Default for Done<T> {
+    fn default() -> Self {
+        Done {
+            together: T::default(),
+            entries: Entries::default(),
+            order: Order::default(),
+            next: 0,
+            waiting: BTreeMap::new(),
+        }
+    }
+}
+
+impl<T: Together> Crew<T> {
+    /// Works until there is no more. What is left once one has failed is only taken.
+    fn work(&self) {
+        loop {
+            let taken = self.work.lock().unwrap_or_else(PoisonError::into_inner).recv();
+            let Ok((number, text)) = taken else { return };
+            if self.failed.load(Ordering::Relaxed) {
+                continue;
+            }
+            let block = Block::read(&text, self.format);
+            drop(text);
+            if block.and_then(|block| self.put(number, block)).is_none() {
+                self.failed.store(true, Ordering::Relaxed);
+            }
+        }
+    }
+
+    fn put(&self, number: usize, block: Block<T::Lines>) -> Option<()> {
+        let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
+        done.waiting.insert(number, block);
+        let Done { together, entries, order, next, waiting } = &mut *done;
+        while let Some(block) = waiting.remove(next) {
+            *order = order.then(block.order)?;
+            together.push(&block, entries)?;
+            entries.append(block.entries)?;
+            *next += 1;
+        }
+        Some(())
+    }
+}

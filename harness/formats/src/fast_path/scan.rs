@@ -1,0 +1,478 @@
+//! One line of a plain history: an operation map, as Jepsen and we write them.
+//!
+//! What is not written in the usual way is given to the reader that takes all ways ([`op_map`]); what
+//! that makes of it is either as plain as the rest, or the history isn't plain. So nothing here decides
+//! what a text means.
+
+use duress_core::history::packed::{Entries, Verb};
+use duress_core::history::syntax::Parser;
+use duress_core::history::{Outcome, Value};
+
+use crate::pairing::processes::Who;
+use crate::pairing::{Entry, Kind};
+use crate::readers::op_map::{self, Syntax};
+use crate::timestamp::Stamp;
+
+/// `nil`, as a value.
+pub(super) const NIL: u32 = 0;
+
+/// Whole numbers below this are values; they stand for themselves, one higher.
+pub(super) const VALUES: u64 = 1 << 31;
+
+/// The types of entries.
+pub(super) const KINDS: [(&[u8], Kind); 4] = [
+    (b"invoke", Kind::Invoke),
+    (b"ok", Kind::Complete(Outcome::Ok)),
+    (b"fail", Kind::Complete(Outcome::Fail)),
+    (b"info", Kind::Complete(Outcome::Info)),
+];
+
+/// What stands in an operation's value. A key may be the first of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Said {
+    #[default]
+    Nil,
+    One(u32),
+    Two(u32, u32),
+    /// `[key [from to]]`.
+    Three(u32, u32, u32),
+}
+
+/// An entry of a client, other than a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Line {
+    pub(super) kind: Kind,
+    pub(super) verb: Verb,
+    pub(super) has_error: bool,
+    pub(super) process: u32,
+    /// `:key`, where there is one.
+    pub(super) key: Option<u32>,
+    pub(super) said: Said,
+}
+
+/// The content of a line.
+pub(super) enum Content<L> {
+    Client(L),
+    /// An entry of the nemesis, which is already stored in [`Entries`].
+    Nemesis,
+    /// A comment, or another line of a log.
+    Nothing,
+}
+
+/// A scanned line, with its `:time` and `:index`.
+pub(super) struct Scanned<L> {
+    pub(super) content: Content<L>,
+    pub(super) time: Option<i64>,
+    pub(super) index: Option<i64>,
+}
+
+impl<L> Scanned<L> {
+    pub(super) fn untimed(content: Content<L>) -> Scanned<L> {
+        Scanned { content, time: None, index: None }
+    }
+
+    /// Takes an entry from the general parser. `line` converts the entry of a client.
+    pub(super) fn of(
+        mut entry: Entry,
+        entries: &mut Entries,
+        line: impl FnOnce(&Entry) -> Option<L>,
+    ) -> Option<Scanned<L>> {
+        let index = entry.index.filter(|index| *index >= 0);
+        let time = match entry.time {
+            None => None,
+            Some(Stamp::Whole(time)) if time > Entries::NO_TIME => Some(time),
+            // A fraction changes the unit of all other times.
+            Some(_) => return None,
+        };
+        if entry.is_final || entry.committed.is_some() {
+            return None;
+        }
+        if entry.who.is_nemesis() {
+            let Entry { who: Who::Named(process), function, value, .. } = entry else { return None };
+            entries.push_nemesis(process, &function, value, time)?;
+            return Some(Scanned { content: Content::Nemesis, time, index });
+        }
+        // The reason for a failure may stand in the place of the value.
+        if let (Kind::Complete(outcome @ (Outcome::Fail | Outcome::Info)), Value::Keyword(_)) =
+            (entry.kind, &entry.value)
+        {
+            if entry.error.is_some() && outcome == Outcome::Info {
+                return None;
+            }
+            entry.error.get_or_insert(std::mem::take(&mut entry.value));
+        }
+        let content = Content::Client(line(&entry)?);
+        if let Some(error) = entry.error {
+            entries.set_error(error);
+        }
+        Some(Scanned { content, time, index })
+    }
+}
+
+/// Reads a text from its beginning. Every method takes what it knows and nothing else.
+#[derive(Clone, Copy)]
+pub(super) struct Scanner<'t> {
+    pub(super) rest: &'t [u8],
+    pub(super) json: bool,
+}
+
+/// What comes next in an operation map.
+#[derive(Clone, Copy)]
+enum Field {
+    Type,
+    Process,
+    Function,
+    Value,
+    Time,
+    Index,
+    Key,
+    Error,
+    End,
+}
+
+/// The text that led to each value of the last line, such as `, :process `. Most lines are laid out like the one before,
+/// which takes one comparison for each value to see.
+#[derive(Default)]
+pub(super) struct Layout([Option<Lead>; 9]);
+
+/// At most sixteen bytes.
+#[derive(Clone, Copy)]
+struct Lead {
+    text: u128,
+    mask: u128,
+    length: usize,
+    to: Field,
+}
+
+/// The fields as they come up, each at most once: `what` was asked, and what stands in the value.
+pub(super) struct Fields<'t, W, S> {
+    pub(super) kind: Option<Kind>,
+    pub(super) what: Option<W>,
+    pub(super) process: Option<u32>,
+    pub(super) key: Option<u32>,
+    pub(super) said: Option<S>,
+    pub(super) time: Option<i64>,
+    pub(super) index: Option<i64>,
+    pub(super) error: Option<&'t [u8]>,
+}
+
+fn once<T>(field: &mut Option<T>, value: Option<T>) -> Option<()> {
+    (field.is_none() && value.is_some()).then(|| *field = value)
+}
+
+/// The number that eight bytes begin with, and how many digits it has. All at once, by pairs, fours and eights
+/// (Lemire, "Number Parsing at a Gigabyte per Second", 2021).
+#[inline(always)]
+fn leading_digits(bytes: [u8; 8]) -> (u64, usize) {
+    const EACH: u64 = u64::from_le_bytes([1; 8]);
+    let values = u64::from_le_bytes(bytes) ^ (EACH * u64::from(b'0'));
+    let above_nine = (values | values.wrapping_add(EACH * 6)) & (EACH * 0xf0);
+    let digits = above_nine.trailing_zeros() / 8;
+    let ones = values.unbounded_shl(64 - 8 * digits);
+    let pairs = (ones.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    (fours.wrapping_mul(10_000 << 32 | 1) >> 32, digits as usize)
+}
+
+impl<'t> Scanner<'t> {
+    /// The next operation map; `None` if it needs the general reader.
+    #[inline]
+    pub(super) fn operation(&mut self, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
+        // A local copy stays in the processor's registers.
+        let mut ahead = *self;
+        if let Some(fields) = ahead.usual(layout, &Verb::NAMES, Scanner::said)
+            && let Fields { kind: Some(kind), what: Some(verb), process: Some(process), key, said, time, index, error } =
+                fields
+        {
+            self.rest = ahead.rest;
+            if let Some(name) = error {
+                entries.set_error_name(name, self.json);
+            }
+            let line = Line { kind, verb, has_error: error.is_some(), process, key, said: said.unwrap_or_default() };
+            return Some(Scanned { content: Content::Client(line), time, index });
+        }
+        self.unusual(entries, Line::of)
+    }
+
+    /// Takes the rest of the line, without its line break. `None` if it is not UTF-8.
+    pub(super) fn rest_of_line(&mut self) -> Option<&'t str> {
+        let (line, rest) = self.rest.split_at(memchr::memchr2(b'\n', b'\r', self.rest).unwrap_or(self.rest.len()));
+        self.rest = rest;
+        std::str::from_utf8(line).ok()
+    }
+
+    #[inline(always)]
+    pub(super) fn is_at_end_of_line(&self) -> bool {
+        matches!(self.byte(), None | Some(b'\n' | b'\r'))
+    }
+
+    /// Whether a number or a name ends here.
+    #[inline(always)]
+    fn is_at_delimiter(&self) -> bool {
+        matches!(self.byte(), None | Some(b' ' | b',' | b'}' | b']' | b')' | b'\t' | b'\n' | b'\r'))
+    }
+
+    /// A keyword, or in JSON a string, of lower-case letters, digits and dashes.
+    #[inline]
+    pub(super) fn word(&mut self) -> Option<&'t [u8]> {
+        if !self.eat_either(b"\"", b":") || !self.byte()?.is_ascii_lowercase() {
+            return None;
+        }
+        let length = self.rest.iter().take_while(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')).count();
+        let (word, rest) = self.rest.split_at(length);
+        self.rest = rest;
+        (if self.json { self.eat(b"\"") } else { self.is_at_delimiter() }).then_some(word)
+    }
+
+    /// Passes over white space between lines; how many lines end there.
+    #[inline]
+    pub(super) fn ends_of_lines(&mut self) -> usize {
+        let mut ends = 0;
+        while let [byte @ (b'\n' | b'\r' | b' '), rest @ ..] = self.rest {
+            ends += usize::from(*byte == b'\n');
+            self.rest = rest;
+        }
+        ends
+    }
+
+    /// Whether there is something left.
+    #[inline]
+    pub(super) fn more(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    #[inline]
+    pub(super) fn byte(&self) -> Option<u8> {
+        self.rest.first().copied()
+    }
+
+    /// Inlined, the text is a constant, and compared at once.
+    #[inline(always)]
+    pub(super) fn eat(&mut self, text: &[u8]) -> bool {
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+
+    /// One text in JSON, the other in EDN.
+    #[inline(always)]
+    fn eat_either(&mut self, json: &[u8], edn: &[u8]) -> bool {
+        if self.json { self.eat(json) } else { self.eat(edn) }
+    }
+
+    /// Between two things within brackets.
+    #[inline(always)]
+    pub(super) fn gap(&mut self) -> Option<()> {
+        if self.json && !self.eat(b",") {
+            return None;
+        }
+        let before = self.rest.len();
+        while self.eat(b" ") || (!self.json && self.eat(b",")) {}
+        (self.json || self.rest.len() < before).then_some(())
+    }
+
+    /// A whole number that is not negative, and nothing that goes on behind it.
+    #[inline(always)]
+    pub(super) fn whole(&mut self) -> Option<u64> {
+        let from = self.rest;
+        let (mut number, digits) = from.first_chunk().map_or((0, 0), |eight| leading_digits(*eight));
+        self.rest = &from[digits..];
+        while let [digit @ b'0'..=b'9', rest @ ..] = self.rest {
+            number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
+            self.rest = rest;
+        }
+        let digits = from.len() - self.rest.len();
+        let plain = digits == 1 || (digits > 1 && digits < 19 && from[0] != b'0');
+        (plain && self.is_at_delimiter()).then_some(number)
+    }
+
+    #[inline(always)]
+    pub(super) fn scalar(&mut self) -> Option<u32> {
+        if self.byte() == Some(b'n') {
+            let found = self.eat_either(b"null", b"nil");
+            return (found && self.is_at_delimiter()).then_some(NIL);
+        }
+        self.whole().filter(|number| *number < VALUES).map(|number| number as u32 + 1)
+    }
+
+    #[inline(always)]
+    pub(super) fn said(&mut self) -> Option<Said> {
+        if !self.eat(b"[") {
+            return self.scalar().map(Said::one);
+        }
+        let first = self.scalar()?;
+        self.gap()?;
+        let said = match self.eat(b"[") {
+            false => Said::Two(first, self.scalar()?),
+            true => {
+                let from = self.scalar()?;
+                self.gap()?;
+                let to = self.scalar()?;
+                if !self.eat(b"]") {
+                    return None;
+                }
+                Said::Three(first, from, to)
+            }
+        };
+        self.eat(b"]").then_some(said)
+    }
+
+    /// A keyword, in JSON a text, that is one of some.
+    #[inline(always)]
+    pub(super) fn name<T: Copy>(&mut self, names: &[(&[u8], T)]) -> Option<T> {
+        if !self.eat_either(b"\"", b":") {
+            return None;
+        }
+        let (_, found) = names.iter().find(|(name, _)| self.eat(name))?;
+        let ends = if self.json { self.eat(b"\"") } else { self.is_at_delimiter() };
+        ends.then_some(*found)
+    }
+
+    /// Goes to the next value of a map, or behind its end. `lead` is how that went in the last line.
+    #[inline(always)]
+    fn field(&mut self, first: bool, lead: &mut Option<Lead>) -> Option<Field> {
+        if let (Some(lead), Some(text)) = (&lead, self.rest.first_chunk())
+            && u128::from_le_bytes(*text) & lead.mask == lead.text
+        {
+            self.rest = &self.rest[lead.length..];
+            return Some(lead.to);
+        }
+        let (to, rest) = Scanner { rest: self.rest, json: self.json }.other_field(first)?;
+        let length = self.rest.len() - rest.len();
+        *lead = self.rest.first_chunk().filter(|_| length <= 16).map(|text| {
+            let mask = u128::MAX >> (128 - 8 * length);
+            Lead { text: u128::from_le_bytes(*text) & mask, mask, length, to }
+        });
+        self.rest = rest;
+        Some(to)
+    }
+
+    /// The same byte by byte: what comes, and where.
+    #[cold]
+    fn other_field(mut self, first: bool) -> Option<(Field, &'t [u8])> {
+        const FIELDS: [(&[u8], Field); 8] = [
+            (b"type", Field::Type),
+            (b"process", Field::Process),
+            (b"f", Field::Function),
+            (b"value", Field::Value),
+            (b"time", Field::Time),
+            (b"index", Field::Index),
+            (b"key", Field::Key),
+            (b"error", Field::Error),
+        ];
+        match first {
+            true => self.eat(b"{").then_some(())?,
+            false if self.eat(b"}") => return Some((Field::End, self.rest)),
+            false => self.gap()?,
+        }
+        let field = self.name(&FIELDS).filter(|_| self.eat_either(b":", b" "))?;
+        while self.eat(b" ") {}
+        Some((field, self.rest))
+    }
+
+    /// The line in the way that nearly all are written.
+    #[inline(always)]
+    pub(super) fn usual<W: Copy, S>(
+        &mut self,
+        layout: &mut Layout,
+        functions: &[(&[u8], W)],
+        mut value: impl FnMut(&mut Self) -> Option<S>,
+    ) -> Option<Fields<'t, W, S>> {
+        if !self.json {
+            self.eat(b"#jepsen.history.Op");
+        }
+        let (kind, what, process, key, said, time, index) = (None, None, None, None, None, None, None);
+        let mut fields = Fields { kind, what, process, key, said, time, index, error: None };
+        for (at, lead) in layout.0.iter_mut().enumerate() {
+            match self.field(at == 0, lead)? {
+                Field::Type => once(&mut fields.kind, self.name(&KINDS)),
+                Field::Process => once(&mut fields.process, u32::try_from(self.whole()?).ok()),
+                Field::Function => once(&mut fields.what, self.name(functions)),
+                Field::Value => once(&mut fields.said, value(self)),
+                Field::Time => once(&mut fields.time, self.whole().map(|time| time as i64)),
+                Field::Index => once(&mut fields.index, self.whole().map(|index| index as i64)),
+                Field::Key => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
+                Field::Error => once(&mut fields.error, self.word()),
+                // What follows on the line is for the other reader to see.
+                Field::End => return self.is_at_end_of_line().then_some(fields),
+            }?;
+        }
+        None
+    }
+
+    /// Hands the line to the general parser. It must be one operation map or a comment.
+    #[cold]
+    pub(super) fn unusual<L>(
+        &mut self,
+        entries: &mut Entries,
+        line: impl FnOnce(&Entry) -> Option<L>,
+    ) -> Option<Scanned<L>> {
+        let text = self.rest_of_line()?;
+        if !self.json && text.starts_with(';') {
+            return Some(Scanned::untimed(Content::Nothing));
+        }
+        let syntax = if self.json { Syntax::Json } else { Syntax::Edn };
+        let (entry, unused) = op_map::line_and_unused(&mut Parser::new(text, 0), syntax)?;
+        entries.count_unused(unused)?;
+        Scanned::of(entry, entries, line)
+    }
+}
+
+impl Said {
+    #[inline]
+    fn one(value: u32) -> Said {
+        if value == NIL { Said::Nil } else { Said::One(value) }
+    }
+
+    fn of(value: &Value) -> Option<Said> {
+        let scalar = |value: &Value| match value {
+            Value::Nil => Some(NIL),
+            Value::Int(number) => u64::try_from(*number).ok().filter(|n| *n < VALUES).map(|n| n as u32 + 1),
+            _ => None,
+        };
+        match value {
+            Value::Vector(parts) => match &parts[..] {
+                [key, Value::Vector(pair)] => match &pair[..] {
+                    [from, to] => Some(Said::Three(scalar(key)?, scalar(from)?, scalar(to)?)),
+                    _ => None,
+                },
+                [one, two] => Some(Said::Two(scalar(one)?, scalar(two)?)),
+                _ => None,
+            },
+            value => scalar(value).map(Said::one),
+        }
+    }
+}
+
+impl Line {
+    /// Converts an entry from the general parser, if the compact form can hold it.
+    pub(super) fn of(entry: &Entry) -> Option<Line> {
+        let (_, verb) = Verb::NAMES.into_iter().find(|(name, _)| *name == entry.function.name().as_bytes())?;
+        let Who::Number(process) = entry.who else { return None };
+        let said = Said::of(&entry.value)?;
+        let key = match &entry.key {
+            None => None,
+            Some(key) => match Said::of(key)? {
+                Said::One(key) => Some(key),
+                _ => return None,
+            },
+        };
+        let process = u32::try_from(process).ok()?;
+        Some(Line { kind: entry.kind, verb, has_error: entry.error.is_some(), process, key, said })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn digits_at_once_are_digits_one_by_one(digits in "[0-9]{0,8}", rest: [u8; 7]) {
+            for next in 0..=u8::MAX {
+                let bytes = *[digits.as_bytes(), &[next], &rest].concat().first_chunk().unwrap();
+                let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit());
+                let one_by_one = digits.fold((0, 0), |(number, count), digit| (number * 10 + u64::from(digit - b'0'), count + 1));
+                prop_assert_eq!(super::leading_digits(bytes), one_by_one);
+            }
+        }
+    }
+}

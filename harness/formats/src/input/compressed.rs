@@ -1,0 +1,202 @@
+//! Histories that were compressed: gzip, zstd and xz, by their first bytes.
+
+use std::cell::Cell;
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::rc::Rc;
+
+use flate2::bufread::MultiGzDecoder;
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+
+use super::{utf16, xz};
+use crate::transcode::{binary, dbcop_json, jepsen_store};
+
+/// Text up to this size is taken however well it was compressed, in bytes.
+const ALWAYS: u64 = 64 << 20;
+
+/// Beyond it, text may be this many times as long as its compressed form. Histories of millions of
+/// operations shrink to a tenth or a thirtieth; a thousand means that somebody means harm.
+const MAX_RATIO: u64 = 200;
+
+/// How a text is compressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Compression {
+    Gzip,
+    Zstd,
+    Xz,
+}
+
+/// What a file is that can't be read, and what to do with it.
+fn foreign(magic: &[u8]) -> Option<&'static str> {
+    Some(match magic {
+        [b'P', b'K', 3, 4] => "this is a zip archive: unpack it (unzip FILE) and give the history that is in it",
+        [b'B', b'Z', b'h', _] => "this is compressed by bzip2: bzip2 -dc FILE | duress check - reads it",
+        [0x7f, b'E', b'L', b'F'] => "this is a program",
+        _ => return None,
+    })
+}
+
+fn recognize(magic: &[u8]) -> Option<Compression> {
+    match magic {
+        [0x1f, 0x8b, ..] => Some(Compression::Gzip),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Compression::Zstd),
+        _ if magic.starts_with(&xz::MAGIC) => Some(Compression::Xz),
+        // A frame to be skipped, which may come first.
+        [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some(Compression::Zstd),
+        _ => None,
+    }
+}
+
+/// The text of a file or pipe, whether it is compressed or not.
+///
+/// Of Jepsen's binary store that is its history as EDN; it may be `limit` bytes long.
+pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
+    let (head, bytes) = peek(decompress(Box::new(from)), dbcop_json::HEAD);
+    let magic = &head[..head.len().min(binary::MAGIC)];
+    if let Some(what) = foreign(&magic[..magic.len().min(4)]) {
+        return Err(io::Error::other(what));
+    }
+    let text = if magic.starts_with(b"JEPS") {
+        jepsen_store::text(bytes, limit)?
+    } else if let Some(order) = utf16::recognize(magic) {
+        let (head, text) = peek(Box::new(utf16::Decoder::new(bytes, order)), dbcop_json::HEAD);
+        if !dbcop_json::is_json(&head) {
+            return Ok(text);
+        }
+        dbcop_json::text(text, limit)?
+    } else if let Some(binary) = binary::recognize(magic) {
+        binary::text(bytes, binary, limit)?
+    } else if dbcop_json::is_json(&head) {
+        dbcop_json::text(bytes, limit)?
+    } else {
+        return Ok(bytes);
+    };
+    Ok(Box::new(Cursor::new(text)))
+}
+
+/// The bytes of a file or pipe, whether it is compressed or not.
+pub(super) fn decompress<'r>(from: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
+    let (magic, whole) = peek(from, binary::MAGIC);
+    let Some(compression) = recognize(&magic) else { return whole };
+    let compressed = Rc::new(Cell::new(0));
+    let counted = BufReader::with_capacity(64 << 10, Counted { inner: whole, count: compressed.clone() });
+    let text: Box<dyn Read + 'r> = match compression {
+        Compression::Gzip => Box::new(MultiGzDecoder::new(counted)),
+        Compression::Zstd => Box::new(Frames::new(counted)),
+        Compression::Xz => Box::new(xz::Decoder::new(counted)),
+    };
+    Box::new(Guarded { text, length: 0, compressed })
+}
+
+/// The first bytes of a stream, and the whole stream. An error is left in the stream, where it gets a line number.
+fn peek<'r>(mut from: Box<dyn Read + 'r>, length: usize) -> (Vec<u8>, Box<dyn Read + 'r>) {
+    let mut head = Vec::with_capacity(length);
+    if let Err(error) = (&mut from).take(length as u64).read_to_end(&mut head) {
+        from = Box::new(Failing(error));
+    }
+    (head.clone(), Box::new(Cursor::new(head).chain(from)))
+}
+
+/// A stream that has failed.
+struct Failing(io::Error);
+
+impl Read for Failing {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::new(self.0.kind(), self.0.to_string()))
+    }
+}
+
+/// Counts what is read.
+struct Counted<R> {
+    inner: R,
+    count: Rc<Cell<u64>>,
+}
+
+impl<R: Read> Read for Counted<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let read = self.inner.read(into)?;
+        self.count.set(self.count.get() + read as u64);
+        Ok(read)
+    }
+}
+
+/// Refuses text that is out of all proportion to its compressed form.
+struct Guarded<'r> {
+    text: Box<dyn Read + 'r>,
+    length: u64,
+    compressed: Rc<Cell<u64>>,
+}
+
+impl Read for Guarded<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let read = self.text.read(into)?;
+        self.length += read as u64;
+        if self.length > ALWAYS.max(self.compressed.get().saturating_mul(MAX_RATIO)) {
+            return Err(io::Error::other(format!(
+                "the text is more than {MAX_RATIO} times as long as its compressed form; decompress it first if \
+                 that is right"
+            )));
+        }
+        Ok(read)
+    }
+}
+
+/// The frames of a zstd file, one after the other.
+struct Frames<R> {
+    reader: R,
+    decoder: FrameDecoder,
+    /// A frame has begun and has not been given out whole.
+    within: bool,
+}
+
+impl<R: BufRead> Frames<R> {
+    fn new(reader: R) -> Frames<R> {
+        Frames { reader, decoder: FrameDecoder::new(), within: false }
+    }
+
+    /// Begins the next frame, or passes over one that is to be skipped; `false` at the end.
+    fn next(&mut self) -> io::Result<bool> {
+        if self.reader.fill_buf()?.is_empty() {
+            return Ok(false);
+        }
+        match self.decoder.reset(&mut self.reader) {
+            Ok(()) => self.within = true,
+            Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame { length, .. })) => {
+                io::copy(&mut (&mut self.reader).take(u64::from(length)), &mut io::sink())?;
+            }
+            Err(error) => return Err(corrupt(error)),
+        }
+        Ok(true)
+    }
+}
+
+fn corrupt(error: FrameDecoderError) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("this is no zstd: {error}"))
+}
+
+impl<R: BufRead> Read for Frames<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while !into.is_empty() {
+            if !self.within {
+                if !self.next()? {
+                    return Ok(0);
+                }
+                continue;
+            }
+            if self.decoder.can_collect() > 0 {
+                return self.decoder.read(into);
+            }
+            if !self.decoder.is_finished() {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                self.decoder.decode_blocks(&mut self.reader, one).map_err(corrupt)?;
+                continue;
+            }
+            self.within = false;
+            let (stored, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
+            if stored.is_some() && stored != found {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "this zstd's checksum is wrong"));
+            }
+        }
+        Ok(0)
+    }
+}

@@ -1,0 +1,196 @@
+//! What a completion's value says of an operation that changes something.
+//!
+//! Most tools repeat the argument there. Some give it there only, some give `true`, and some say
+//! `ok` of an operation that answered `false`. Whatever contradicts what was asked is refused: a
+//! write of 1 that completes as a write of 2 can't be judged as either.
+
+use duress_core::history::conventions::{plain, puts_in, repeats};
+use duress_core::history::syntax::quote;
+use duress_core::history::{Function, Operation, Outcome, Value};
+
+/// What was made of an answer that does not repeat its argument.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Settled {
+    /// It says no more than the outcome does.
+    Plain,
+    /// It answered `false`, so it did not happen.
+    Refused,
+}
+
+/// Whether `false` as the answer to such an operation means that it did not happen. (An element that
+/// was there before is none of these.)
+fn may_be_refused(function: &Function) -> bool {
+    const CHANGES: [&str; 15] = [
+        "dec",
+        "decr",
+        "decrement",
+        "delete",
+        "inc",
+        "incr",
+        "increment",
+        "lock",
+        "renew",
+        "set",
+        "store",
+        "tryacquire",
+        "trylock",
+        "unlock",
+        "update",
+    ];
+    match function {
+        Function::Add | Function::Txn | Function::Generate => false,
+        Function::Acquire | Function::Release | Function::Append => true,
+        Function::Other(name) => puts_in(name) || CHANGES.contains(&plain(name).as_str()),
+        function => repeats(function),
+    }
+}
+
+/// Whether a transaction says that it did something else than it was asked to do: other steps, other keys, or another
+/// value than was to be written. What it read is its own to say, as is what steps of other names gave.
+pub(super) fn other_steps(asked: &Value, said: &Value) -> bool {
+    let (Some(asked), Some(said)) = (asked.as_sequence(), said.as_sequence()) else { return false };
+    if !asked.iter().any(|step| known_step(step).is_some()) {
+        // There may be steps behind a key of their own.
+        return asked.iter().zip(said).any(|(asked, said)| other_steps(asked, said));
+    }
+    let differs = |(asked, said): (&Value, &Value)| {
+        let Some((name, key, value)) = known_step(asked) else { return false };
+        let is = |asked: &Value, said: &Value| asked.is_nil() || asked == said;
+        known_step(said).is_none_or(|(other, at, found)| {
+            name != other || !is(key, at) || (!matches!(name, "r" | "read") && !is(value, found))
+        })
+    };
+    asked.len() != said.len() || asked.iter().zip(said).any(differs)
+}
+
+/// Turns the steps `[:r k]` of a transaction into `[:r k nil]`, as Clojure's destructuring reads them.
+pub(super) fn fill_short_reads(transaction: &mut Value) {
+    let Value::Vector(steps) = transaction else { return };
+    for step in steps {
+        if let Value::Vector(parts) = step
+            && let [Value::Keyword(name) | Value::Text(name), _] = &parts[..]
+            && name == "r"
+        {
+            parts[0] = Value::keyword("r");
+            parts.push(Value::Nil);
+        }
+    }
+}
+
+/// A completed transaction as it was invoked: its reads have no results.
+pub(super) fn without_results(transaction: &Value) -> Value {
+    let Some(steps) = transaction.as_sequence() else { return transaction.clone() };
+    let invoked = |step: &Value| match step.as_sequence() {
+        Some([name, key, _]) if matches!(known_step(step), Some(("r" | "read", ..))) => {
+            Value::Vector(vec![name.clone(), key.clone(), Value::Nil])
+        }
+        _ => step.clone(),
+    };
+    Value::Vector(steps.iter().map(invoked).collect())
+}
+
+/// The parts of `[:r k v]`, `[:w k v]` and `[:append k v]`.
+fn known_step(step: &Value) -> Option<(&str, &Value, &Value)> {
+    match step.as_sequence()? {
+        [Value::Keyword(name) | Value::Text(name), key, value] => {
+            matches!(name.as_str(), "r" | "read" | "w" | "write" | "append").then_some((name, key, value))
+        }
+        _ => None,
+    }
+}
+
+/// Whether an operation's completion has to be looked at by [`settle`].
+pub(super) fn matters(operation: &Operation, said: &Value) -> bool {
+    *said != operation.op.value
+        && (repeats(&operation.op.f)
+            || (*said == Value::Bool(false) && may_be_refused(&operation.op.f))
+            || (operation.op.f == Function::Append && operation.op.value == Value::Nil))
+}
+
+/// Makes of an operation what its completion's value says. The error says how they contradict.
+pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, String> {
+    let asked = &operation.op.value;
+    if said == *asked || operation.outcome == Outcome::Fail {
+        return Ok(Settled::Plain);
+    }
+    let happened = operation.outcome == Outcome::Ok;
+    // Without an argument it may be the argument that is false.
+    let answers = *asked != Value::Nil || !repeats(&operation.op.f);
+    if happened && said == Value::Bool(false) && may_be_refused(&operation.op.f) && answers {
+        operation.outcome = Outcome::Fail;
+        operation.result = None;
+        return Ok(Settled::Refused);
+    }
+    if !repeats(&operation.op.f) && operation.op.f != Function::Append {
+        return Ok(Settled::Plain);
+    }
+    match &said {
+        // Nothing was given back: the argument stands for it, as where it is repeated.
+        Value::Nil => {}
+        // Nothing was written, and that was done.
+        Value::Keyword(_) | Value::Text(_) | Value::Symbol(_)
+            if happened
+                && asked.is_nil()
+                && matches!(operation.op.f, Function::Write | Function::Put)
+                && is_assent(&said) => {}
+        // Only the completion says with what.
+        _ if *asked == Value::Nil || fills(asked, &said) => operation.op.value = said.clone(),
+        // Whether an element was there before.
+        Value::Bool(_) if happened && operation.op.f == Function::Add => return Ok(Settled::Plain),
+        _ if happened && is_assent(&said) => {}
+        Value::Bool(_) if !happened => return Ok(Settled::Plain),
+        // Why nobody knows, in words.
+        Value::Text(_) | Value::Keyword(_) | Value::Tagged(..) | Value::Map(_)
+            if !happened && !same_kind(asked, &said) =>
+        {
+            operation.error.get_or_insert(said);
+            return Ok(Settled::Plain);
+        }
+        _ => {
+            let (f, asked, said) = (operation.op.f.name(), quote(&asked.to_string()), quote(&said.to_string()));
+            return Err(format!(
+                "this {f} completes with {said}, but was invoked with {asked} (line {}); it must repeat that, or give \
+                 nil, true or false",
+                operation.invoked.line
+            ));
+        }
+    }
+    if happened {
+        operation.result = Some(operation.op.value.clone());
+    }
+    Ok(Settled::Plain)
+}
+
+/// Whether a value is what was asked, with what was left open there: `[nil 3]` and `[7 3]`.
+fn fills(asked: &Value, said: &Value) -> bool {
+    match (asked.as_sequence(), said.as_sequence()) {
+        (Some(asked), Some(said)) => {
+            asked.len() == said.len() && asked.iter().zip(said).all(|(a, s)| *a == Value::Nil || a == s || fills(a, s))
+        }
+        _ => false,
+    }
+}
+
+/// Whether an answer says nothing but that it was done.
+fn is_assent(said: &Value) -> bool {
+    match said {
+        Value::Bool(done) => *done,
+        Value::Keyword(word) | Value::Text(word) | Value::Symbol(word) => {
+            matches!(word.as_str(), "ok" | "OK" | "done" | "true")
+        }
+        _ => false,
+    }
+}
+
+fn same_kind(a: &Value, b: &Value) -> bool {
+    std::mem::discriminant(a) == std::mem::discriminant(b)
+}
+
+/// Whether a value is a list of `[:send ...]` and `[:poll ...]` micro-operations.
+pub(super) fn is_kafka_transaction(value: &Value) -> bool {
+    let is_step = |step: &Value| match step.as_sequence() {
+        Some([Value::Keyword(f) | Value::Text(f), ..]) => f == "send" || f == "poll",
+        _ => false,
+    };
+    value.as_sequence().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
+}

@@ -1,0 +1,111 @@
+//! Keys that stand in values: Jepsen's `independent` tuples `[key value]`.
+
+use duress_core::history::syntax::quote;
+use duress_core::history::{Function, Moment, Operation, Outcome, Value};
+
+use crate::Keys;
+use crate::error::{Place, ReadError};
+
+/// What the user can do if a guess went wrong.
+const HINT: &str = "if values are no [key value] tuples, say so with --keys single";
+
+/// Takes keys out of values, if that is where they are. `columns` are those at which the invocation
+/// and the completion of each operation begin. Whether there were any.
+pub(super) fn split(operations: &mut [Operation], columns: &[(u32, u32)], keys: Keys) -> Result<bool, ReadError> {
+    let independent = match keys {
+        Keys::Single => false,
+        Keys::Independent => !operations.is_empty(),
+        Keys::Auto => carry_keys(operations),
+    };
+    if independent {
+        operations.iter_mut().zip(columns).try_for_each(|(operation, columns)| take(operation, *columns))?;
+    }
+    Ok(independent)
+}
+
+/// Whether all invocations carry a key. Where they might as well be plain pairs, completions decide.
+fn carry_keys(operations: &[Operation]) -> bool {
+    if operations.is_empty() || !operations.iter().all(carries_key) {
+        return false;
+    }
+    let sure = |operation: &Operation| matches!(operation.op.f, Function::Read | Function::Cas | Function::Txn);
+    let agrees = |operation: &Operation| match (operation.outcome, &operation.result) {
+        (Outcome::Ok, Some(result)) if *result != Value::Nil => {
+            tuple(result).is_some_and(|parts| tuple(&operation.op.value).is_some_and(|asked| asked[0] == parts[0]))
+        }
+        _ => true,
+    };
+    operations.iter().any(sure) || operations.iter().all(agrees)
+}
+
+/// The parts of an independent tuple. Jepsen prints it as a vector; a tagged one is taken too.
+fn tuple(value: &Value) -> Option<&[Value]> {
+    let inner = match value {
+        Value::Tagged(tag, inner) if tag.ends_with("tuple") => inner,
+        other => other,
+    };
+    match inner {
+        Value::Vector(parts) if parts.len() == 2 => Some(parts),
+        _ => None,
+    }
+}
+
+/// Whether an invocation's value can only be, or might be, an independent tuple. A transaction of
+/// two micro-operations looks like one, and so does a cas, unless their parts are looked at.
+fn carries_key(operation: &Operation) -> bool {
+    let Some([key, value]) = tuple(&operation.op.value) else { return false };
+    // A register with versions is asked to read `[nil nil]`, and to write `[nil 3]`.
+    let is_nothing =
+        |value: &Value| value.is_nil() || value.as_sequence().is_some_and(|all| all.iter().all(Value::is_nil));
+    if key.is_nil() {
+        return false;
+    }
+    match operation.op.f {
+        Function::Read => is_nothing(value),
+        Function::Cas => value.as_sequence().is_some_and(|pair| pair.len() == 2),
+        Function::Txn => key.as_sequence().is_none() && value.as_sequence().is_some(),
+        Function::Transfer => false,
+        _ => operation.op.key.is_none() && key.as_sequence().is_none(),
+    }
+}
+
+/// The key and the value of a tuple; the error is what is none.
+pub(super) fn into_tuple(value: Value) -> Result<(Value, Value), Value> {
+    let inner = match value {
+        Value::Tagged(tag, inner) if tag.ends_with("tuple") => *inner,
+        other => other,
+    };
+    match inner {
+        Value::Vector(mut parts) if parts.len() == 2 => {
+            let value = parts.pop().unwrap_or_default();
+            Ok((parts.pop().unwrap_or_default(), value))
+        }
+        other => Err(other),
+    }
+}
+
+fn take(operation: &mut Operation, columns: (u32, u32)) -> Result<(), ReadError> {
+    let place = |moment: Moment, column: u32| Place { line: moment.line, column: column as usize };
+    let invoked = place(operation.invoked, columns.0);
+    let completed = place(operation.completed.unwrap_or(operation.invoked), columns.1);
+    let no_tuple =
+        |at: Place, value: Value| at.error(format!("{} is no [key value] tuple; {HINT}", quote(&value.to_string())));
+    let (key, argument) =
+        into_tuple(std::mem::take(&mut operation.op.value)).map_err(|value| no_tuple(invoked, value))?;
+    match operation.result.take() {
+        // Nothing was given back.
+        Some(Value::Nil) => operation.result = Some(Value::Nil),
+        Some(result) => {
+            let (other, result) = into_tuple(result).map_err(|value| no_tuple(completed, value))?;
+            if other != key {
+                let message = format!("the operation completes with another key than it was invoked with; {HINT}");
+                return Err(completed.error(message));
+            }
+            operation.result = Some(result);
+        }
+        None => {}
+    }
+    operation.op.key = Some(key);
+    operation.op.value = argument;
+    Ok(())
+}

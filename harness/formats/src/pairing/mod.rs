@@ -1,0 +1,777 @@
+//! Puts invocations and completions together as they are read.
+
+mod completion;
+mod keys;
+pub(crate) mod order;
+pub(crate) mod processes;
+mod unused_columns;
+
+use std::collections::BTreeMap;
+
+use duress_core::history::conventions::{only_gives, repeats};
+use duress_core::history::syntax::quote;
+use duress_core::history::{
+    Account, Client, Conventions, Event, Format, Function, Host, Imported, Moment, NemesisEntry, Op, Operation,
+    Outcome, Process, Value,
+};
+use smol_str::SmolStr;
+
+use self::completion::Settled;
+use self::processes::{Parties, Who};
+use self::unused_columns::UnusedColumns;
+use crate::error::{Place, ReadError};
+use crate::record::Record;
+use crate::timestamp::{Fineness, Stamp};
+use crate::{Options, Order, json_keys};
+
+/// What an entry is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Invoke,
+    Complete(Outcome),
+}
+
+impl Kind {
+    pub(crate) fn named(name: &str) -> Option<Kind> {
+        match name {
+            "invoke" => Some(Kind::Invoke),
+            "ok" => Some(Kind::Complete(Outcome::Ok)),
+            "fail" => Some(Kind::Complete(Outcome::Fail)),
+            "info" => Some(Kind::Complete(Outcome::Info)),
+            _ => None,
+        }
+    }
+}
+
+/// An invocation or completion, as read.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) kind: Kind,
+    pub(crate) who: Who,
+    pub(crate) function: Function,
+    pub(crate) key: Option<Value>,
+    pub(crate) value: Value,
+    pub(crate) error: Option<Value>,
+    pub(crate) time: Option<Stamp>,
+    /// `:index`, where there is one.
+    pub(crate) index: Option<i64>,
+    /// Where the client runs and whom it asks first: what only our own histories say, as the next three.
+    pub(crate) client: Option<Client>,
+    /// With which value the operation that is completed was invoked.
+    pub(crate) asked: Option<Value>,
+    /// The node that answered.
+    pub(crate) node: Option<Host>,
+    /// Its term.
+    pub(crate) term: Option<u64>,
+    /// When it took effect by the system's own account.
+    pub(crate) committed: Option<i64>,
+    /// It is marked as one of the last, after everything was healed.
+    pub(crate) is_final: bool,
+}
+
+/// How many operations of unnamed clients may be open at a time.
+const MAX_NAMELESS: usize = 4096;
+
+const NAMELESS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
+
+#[derive(Default)]
+pub(crate) struct Pairing {
+    operations: Vec<Operation>,
+    /// The columns at which the invocation and the completion begin, of each operation.
+    columns: Vec<(u32, u32)>,
+    nemesis: Vec<NemesisEntry>,
+    open: Open,
+    /// Open operations of unnamed clients, and all operations of such.
+    nameless_open: Vec<usize>,
+    nameless: Vec<usize>,
+    entries: u64,
+    last_index: Option<i64>,
+    /// Whether times ever ran back, and the latest so far.
+    backwards: bool,
+    latest: i64,
+    parties: Parties,
+    /// What may complete without having been invoked: what began before the excerpt.
+    excerpt: bool,
+    /// Whether only times tell its order, so that the places of entries may run back.
+    by_time: bool,
+    before: Vec<(Operation, (u32, u32))>,
+    /// Crashes of processes that had nothing in progress.
+    crashes: Vec<(Function, u64, Place)>,
+    /// Completions that don't repeat what was asked.
+    answers: Vec<(u32, Value)>,
+    /// Whole operations, with their columns and whether somebody is said to have done them.
+    records: Vec<(Operation, u32, bool)>,
+    account: Account,
+    /// Whether some values have names in them.
+    names: bool,
+    /// The events of our own histories, and whether the last line was cut off.
+    events: Vec<Event>,
+    truncated: bool,
+    /// Transactions that completed before any invocation, and the error that they are if an invocation follows.
+    uninvoked: Vec<Operation>,
+    uninvoked_error: Option<ReadError>,
+    unused: UnusedColumns,
+}
+
+/// Which operation each process has in progress.
+#[derive(Default)]
+struct Open {
+    /// For small process numbers; 0 is none, else one more than the operation.
+    small: Vec<usize>,
+    large: BTreeMap<u64, usize>,
+}
+
+impl Open {
+    const SMALL: u64 = 1 << 16;
+
+    /// Sets a process's operation; the one that it had before.
+    fn insert(&mut self, process: u64, operation: usize) -> Option<usize> {
+        if process >= Open::SMALL {
+            return self.large.insert(process, operation);
+        }
+        let at = process as usize;
+        if at >= self.small.len() {
+            self.small.resize(at + 1, 0);
+        }
+        std::mem::replace(&mut self.small[at], operation + 1).checked_sub(1)
+    }
+
+    fn remove(&mut self, process: u64) -> Option<usize> {
+        if process >= Open::SMALL {
+            return self.large.remove(&process);
+        }
+        std::mem::take(self.small.get_mut(process as usize)?).checked_sub(1)
+    }
+}
+
+impl Pairing {
+    /// Takes what the next event of ours says. Its position is that of the event.
+    pub(crate) fn push_event(&mut self, entry: Entry, at: Place) -> Result<(), ReadError> {
+        self.entries = self.events.len() as u64;
+        self.push(entry, at)
+    }
+
+    /// Keeps an event of ours.
+    pub(crate) fn keep(&mut self, event: Event) {
+        self.events.push(event);
+        self.entries = self.events.len() as u64;
+    }
+
+    /// The last line was cut off.
+    pub(crate) fn cut_off(&mut self) {
+        self.truncated = true;
+    }
+
+    /// What completes without an invocation began before the text does.
+    pub(crate) fn is_excerpt(&mut self) {
+        self.excerpt = true;
+        self.account.excerpt = true;
+    }
+
+    /// Times put the history in order, and nothing else does.
+    pub(crate) fn is_by_time(&mut self) {
+        self.by_time = true;
+    }
+
+    /// Notes something that was left out.
+    pub(crate) fn remark(&mut self, what: &str, line: usize) {
+        self.account.remark(what, line);
+    }
+
+    /// Notes that the last line was cut off, as by a crash of its writer. False if no entry came before it: then
+    /// the line is an error.
+    pub(crate) fn cut_line(&mut self, at: Place) -> bool {
+        self.account.remark("incomplete last line, left out", at.line);
+        self.entries > self.nemesis.len() as u64 || !self.records.is_empty()
+    }
+
+    /// Records the model that a file's heading names, in the entry that `duress generate` uses for the same purpose.
+    pub(crate) fn name_model(&mut self, model: &'static str, at: Place) {
+        self.nemesis.push(NemesisEntry {
+            process: Value::keyword("nemesis"),
+            function: "duress-model".into(),
+            value: Value::keyword(model),
+            at: Moment { index: self.entries, time_ns: None, line: at.line },
+        });
+        self.entries += 1;
+    }
+
+    /// Notes the fields of an entry that have a value and no meaning.
+    pub(crate) fn unused(&mut self, names: &[SmolStr], entry: &Entry, at: Place) {
+        for name in names {
+            let is_nil_read =
+                entry.kind == Kind::Complete(Outcome::Ok) && only_gives(&entry.function) && entry.value.is_nil();
+            self.account.remark(&self.unused.add(name, None, is_nil_read), at.line);
+        }
+    }
+
+    /// A time in the unit in which all are counted. If that has to be a finer one, what was read is counted anew.
+    #[inline]
+    fn counted(&mut self, time: Stamp, at: Place) -> Result<i64, ReadError> {
+        let known = Fineness(self.account.thousandths);
+        let needed = known.needed(time, self.latest);
+        if needed != known {
+            self.account.thousandths = needed.0;
+            self.latest = self.latest.saturating_mul(needed.factor(known));
+            let before = self.before.iter_mut().map(|(operation, _)| operation);
+            let records = self.records.iter_mut().map(|(operation, ..)| operation);
+            let operations = self.operations.iter_mut().chain(before).chain(records);
+            recount(operations, &mut self.nemesis, needed.factor(known)).ok_or_else(|| too_far(time, at))?;
+        }
+        if needed.rounds(time) {
+            self.account.remark("times with more decimal places than fit, rounded; equal times overlap", at.line);
+        }
+        needed.count(time).ok_or_else(|| too_far(time, at))
+    }
+
+    /// Takes the entry that begins at a place. Entries come in the order of the text.
+    pub(crate) fn push(&mut self, mut entry: Entry, at: Place) -> Result<(), ReadError> {
+        if entry.function == Function::Txn {
+            completion::fill_short_reads(&mut entry.value);
+        }
+        if entry.kind == Kind::Invoke
+            && let Some(error) = self.uninvoked_error.take()
+        {
+            return Err(error);
+        }
+        // Old versions of Jepsen write -1 for "not yet numbered".
+        if let Some(index) = entry.index.filter(|i| *i >= 0 && !self.by_time) {
+            if let Some(last) = self.last_index.filter(|last| *last >= index) {
+                return Err(at.error(format!(
+                    "index {index} comes after index {last}: the history is out of order. If these are logs of several \
+                     clients one after the other, --order time puts them in order"
+                )));
+            }
+            self.last_index = Some(index);
+        }
+        let time_ns = entry.time.map(|time| self.counted(time, at)).transpose()?;
+        let moment = Moment { index: self.entries, time_ns, line: at.line };
+        self.entries += 1;
+        if let Some(time) = time_ns {
+            self.backwards |= time < self.latest;
+            self.latest = self.latest.max(time);
+        }
+        self.names |= json_keys::has_some(&entry.value);
+        if entry.is_final {
+            self.account.final_from.get_or_insert(moment.index);
+        }
+        let process = match &entry.who {
+            Who::Number(number) => *number,
+            Who::Named(_) => match self.named(&entry, moment, at)? {
+                Some(number) => number,
+                None => return Ok(()),
+            },
+            Who::Nobody => return self.nobody(entry, moment, at),
+        };
+        match entry.kind {
+            Kind::Invoke => self.invoke(process, entry, moment, at),
+            Kind::Complete(outcome) => match self.open.remove(process) {
+                Some(index) => self.complete(index, outcome, entry, moment, at),
+                None => self.unasked(process, outcome, entry, moment, at),
+            },
+        }
+    }
+
+    /// The number of a client that has a name; `None` if it is none, and its entry was noted.
+    fn named(&mut self, entry: &Entry, moment: Moment, at: Place) -> Result<Option<u64>, ReadError> {
+        let Who::Named(name) = &entry.who else { return Ok(None) };
+        let (number, party) = self.parties.of(name);
+        if !party.is_client && (entry.who.is_nemesis() || entry.kind == Kind::Complete(Outcome::Info)) {
+            party.noted.get_or_insert(at.line);
+            let (process, function) = (name.clone(), entry.function.name().into());
+            self.nemesis.push(NemesisEntry { process, function, value: entry.value.clone(), at: moment });
+            return Ok(None);
+        }
+        party.is_client = true;
+        match party.noted {
+            Some(line) => Err(at.error(format!(
+                "process {name} is a client, as it does more than info; but on line {line} it completes an operation \
+                 that it did not invoke"
+            ))),
+            None => Ok(Some(number)),
+        }
+    }
+
+    /// A completion by a process that has nothing in progress.
+    fn unasked(
+        &mut self,
+        process: u64,
+        outcome: Outcome,
+        entry: Entry,
+        moment: Moment,
+        at: Place,
+    ) -> Result<(), ReadError> {
+        if self.excerpt {
+            // What repeats its argument says what it was; of others only the result is known.
+            let repeated = repeats(&entry.function) || entry.function == Function::Txn;
+            let asked = if repeated { entry.value.clone() } else { Value::Nil };
+            let operation = Operation {
+                process: Process(process),
+                client: entry.client,
+                op: Op { f: entry.function, key: entry.key, value: asked },
+                result: (outcome == Outcome::Ok).then_some(entry.value),
+                invoked: moment,
+                completed: Some(moment),
+                outcome,
+                error: entry.error,
+                node: entry.node,
+                term: entry.term,
+                committed: entry.committed,
+            };
+            self.before.push((operation, (column(at), column(at))));
+            return Ok(());
+        }
+        if outcome == Outcome::Info && matches!(entry.function, Function::Other(_)) {
+            self.crashes.push((entry.function, process, at));
+            return Ok(());
+        }
+        if !self.may_be_uninvoked(&entry) {
+            return Err(self.not_invoked(process, at));
+        }
+        if self.uninvoked_error.is_none() {
+            self.uninvoked_error = Some(self.not_invoked(process, at));
+        }
+        self.push_uninvoked(process, outcome, entry, moment);
+        Ok(())
+    }
+
+    /// Elle accepts histories of transactions that have completions only.
+    fn may_be_uninvoked(&self, entry: &Entry) -> bool {
+        self.operations.is_empty() && entry.function == Function::Txn && entry.asked.is_none() && !self.excerpt
+    }
+
+    /// Keeps a transaction without an invocation. As in the session formats it has no end, so that only its process
+    /// orders it.
+    fn push_uninvoked(&mut self, process: u64, outcome: Outcome, entry: Entry, moment: Moment) {
+        self.remark("transactions without an invocation, ordered only within their process", moment.line);
+        self.uninvoked.push(Operation {
+            process: Process(process),
+            client: None,
+            op: Op { f: entry.function, key: entry.key, value: completion::without_results(&entry.value) },
+            result: (outcome == Outcome::Ok).then_some(entry.value),
+            invoked: Moment { time_ns: None, ..moment },
+            completed: None,
+            outcome,
+            error: entry.error,
+            node: None,
+            term: None,
+            committed: entry.committed,
+        });
+    }
+
+    fn not_invoked(&self, process: u64, at: Place) -> ReadError {
+        // Who never did anything may have begun before the text does.
+        let known = self.operations.iter().any(|operation| operation.process.0 == process);
+        let hint = if known { "" } else { "; if this is a part of a longer history, read it with --excerpt" };
+        let process = self.parties.told(process);
+        at.error(format!(
+            "process {process} completes an operation that it did not invoke or has already completed{hint}"
+        ))
+    }
+
+    /// An entry without a process.
+    fn nobody(&mut self, entry: Entry, moment: Moment, at: Place) -> Result<(), ReadError> {
+        match entry.kind {
+            Kind::Invoke => {
+                if self.nameless_open.len() == MAX_NAMELESS {
+                    return Err(at.error(format!("more than {MAX_NAMELESS} operations without :process are open")));
+                }
+                self.nameless_open.push(self.operations.len());
+                self.nameless.push(self.operations.len());
+                self.begin(0, entry, moment, at);
+                Ok(())
+            }
+            Kind::Complete(outcome) if self.may_be_uninvoked(&entry) => {
+                self.uninvoked_error.get_or_insert_with(|| at.error(NAMELESS_NOT_INVOKED));
+                self.nameless.push(self.uninvoked.len());
+                self.push_uninvoked(0, outcome, entry, moment);
+                Ok(())
+            }
+            Kind::Complete(outcome) => {
+                let index = self.nameless_match(&entry).map_err(|message| at.error(message))?;
+                self.complete(index, outcome, entry, moment, at)
+            }
+        }
+    }
+
+    /// Takes one whole operation. Those come in any order; their times tell it.
+    pub(crate) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
+        let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
+        for (name, value, _) in record.unused {
+            self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
+        }
+        let process = match Who::of(record.process) {
+            Who::Number(number) => Some(number),
+            Who::Named(name) => {
+                let (number, party) = self.parties.of(&name);
+                party.is_client = true;
+                Some(number)
+            }
+            Who::Nobody => None,
+        };
+        // Either may make the unit finer in which the other is counted.
+        if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
+            self.counted(time, at)?;
+        }
+        let call = self.counted(record.call, at)?;
+        let returned = record.returned.map(|time| self.counted(time, at)).transpose()?;
+        self.latest = self.latest.max(returned.unwrap_or(call));
+        self.names |= json_keys::has_some(&record.value) || json_keys::has_some(&record.result);
+        let moment = |time_ns| Moment { index: 0, time_ns: Some(time_ns), line: at.line };
+        let operation = Operation {
+            process: Process(process.unwrap_or_default()),
+            client: None,
+            op: Op { f: record.function, key: record.key, value: record.value },
+            result: (record.outcome == Outcome::Ok).then_some(record.result),
+            invoked: moment(call),
+            completed: returned.map(moment),
+            outcome: record.outcome,
+            error: record.error,
+            node: None,
+            term: None,
+            committed: None,
+        };
+        self.records.push((operation, column(at), process.is_some()));
+        Ok(())
+    }
+
+    /// Puts records in the order of their calls. What a process does while it is busy is taken as done by
+    /// another: many clients have several requests under way.
+    fn put_records(&mut self) {
+        let mut records = std::mem::take(&mut self.records);
+        records.sort_by_key(|(operation, ..)| (operation.invoked.time_ns, operation.completed.map(|end| end.time_ns)));
+        let mut busy: BTreeMap<Process, Option<i64>> = BTreeMap::new();
+        for (mut operation, column, named) in records {
+            let end = operation.completed.and_then(|end| end.time_ns).filter(|_| operation.outcome != Outcome::Info);
+            let free = match busy.get(&operation.process) {
+                Some(until) => until.is_some() && *until <= operation.invoked.time_ns,
+                None => true,
+            };
+            let at = self.operations.len();
+            if !named || !free {
+                self.nameless.push(at);
+                if named {
+                    let what = "operations begun while another of the same process was in progress, taken as a new \
+                                process's";
+                    self.account.remark(what, operation.invoked.line);
+                }
+            } else {
+                busy.insert(operation.process, end);
+            }
+            operation.invoked.index = self.entries;
+            operation.completed.iter_mut().for_each(|moment| moment.index = self.entries + 1);
+            self.entries += 2;
+            if let Some(result) = operation.result.as_ref().filter(|result| completion::matters(&operation, result)) {
+                self.answers.push((at as u32, result.clone()));
+            }
+            self.operations.push(operation);
+            self.columns.push((column, column));
+        }
+    }
+
+    /// The open operation that an entry without a process completes, if there is just one.
+    fn nameless_match(&mut self, entry: &Entry) -> Result<usize, String> {
+        let of_function = |at: &&usize| self.operations[**at].op.f == entry.function;
+        let candidates: Vec<usize> = self.nameless_open.iter().filter(of_function).copied().collect();
+        let same = |at: &&usize| self.operations[**at].op.value == entry.value;
+        let exact: Vec<usize> = candidates.iter().filter(same).copied().collect();
+        let found = match (&candidates[..], &exact[..]) {
+            ([only], _) => *only,
+            (_, [only]) => *only,
+            ([], _) => return Err(NAMELESS_NOT_INVOKED.to_string()),
+            _ => return Err("without :process it can't be told which operation this completes".to_string()),
+        };
+        self.nameless_open.retain(|at| *at != found);
+        Ok(found)
+    }
+
+    #[inline]
+    fn invoke(&mut self, process: u64, entry: Entry, moment: Moment, at: Place) -> Result<(), ReadError> {
+        if let Some(earlier) = self.open.insert(process, self.operations.len()) {
+            let (process, line) = (self.parties.told(process), self.operations[earlier].invoked.line);
+            return Err(at.error(format!(
+                "process {process} invokes an operation while its last one, of line {line}, is in progress"
+            )));
+        }
+        self.begin(process, entry, moment, at);
+        Ok(())
+    }
+
+    #[inline]
+    fn begin(&mut self, process: u64, entry: Entry, moment: Moment, at: Place) {
+        self.operations.push(Operation {
+            process: Process(process),
+            client: entry.client,
+            op: Op { f: entry.function, key: entry.key, value: entry.value },
+            result: None,
+            invoked: moment,
+            completed: None,
+            outcome: Outcome::Info,
+            error: None,
+            node: None,
+            term: None,
+            committed: None,
+        });
+        self.columns.push((column(at), 1));
+    }
+
+    #[inline]
+    fn complete(
+        &mut self,
+        index: usize,
+        outcome: Outcome,
+        entry: Entry,
+        moment: Moment,
+        at: Place,
+    ) -> Result<(), ReadError> {
+        let operation = &mut self.operations[index];
+        let line = operation.invoked.line;
+        let process = || self.parties.told(operation.process.0);
+        // Who crashed may say so in its own words; ours don't.
+        let crashed = outcome == Outcome::Info && operation.op.f != entry.function && entry.asked.is_none();
+        if operation.op.f != entry.function && !crashed {
+            let (process, completed, invoked) = (process(), quote(entry.function.name()), quote(operation.op.f.name()));
+            return Err(
+                at.error(format!("process {process} completes {completed} but had invoked {invoked} (line {line})"))
+            );
+        }
+        if entry.key.is_some() && entry.key != operation.op.key {
+            let process = process();
+            return Err(at.error(format!("process {process} completes the operation of line {line} for another key")));
+        }
+        if entry.asked.as_ref().is_some_and(|asked| *asked != operation.op.value || entry.key != operation.op.key) {
+            let process = process();
+            return Err(at.error(format!("process {process} completes another operation than that of line {line}")));
+        }
+        operation.completed = Some(moment);
+        operation.outcome = outcome;
+        operation.error = entry.error;
+        operation.node = entry.node;
+        operation.term = entry.term;
+        operation.committed = entry.committed;
+        self.columns[index].1 = column(at);
+        if crashed {
+            let why = || Value::Keyword(entry.function.name().into());
+            operation.error.get_or_insert_with(why);
+            self.account.remark("operations ended by an info of another function, taken as indeterminate", at.line);
+            return Ok(());
+        }
+        if outcome == Outcome::Ok
+            && operation.op.f == Function::Txn
+            && completion::other_steps(&operation.op.value, &entry.value)
+        {
+            let (said, asked) = (quote(&entry.value.to_string()), quote(&operation.op.value.to_string()));
+            return Err(at.error(format!(
+                "this transaction completes with {said}, but was invoked with {asked} (line {line}): the steps must be \
+                 the same, with what was read filled in"
+            )));
+        }
+        // Our own say what they asked, and what came back apart from it.
+        let matters = entry.asked.is_none() && completion::matters(operation, &entry.value);
+        if outcome == Outcome::Ok {
+            if matters {
+                self.answers.push((index as u32, entry.value.clone()));
+            }
+            operation.result = Some(entry.value);
+        } else if entry.asked.is_none()
+            && entry.value != operation.op.value
+            && completion::is_kafka_transaction(&entry.value)
+        {
+            // Kafka transactions report offsets and polled messages even if they abort.
+            operation.result = Some(entry.value);
+        } else if operation.error.is_none()
+            && matches!(entry.value, Value::Keyword(_))
+            && entry.value != operation.op.value
+        {
+            operation.error = Some(entry.value);
+        } else if matters {
+            self.answers.push((index as u32, entry.value));
+        }
+        Ok(())
+    }
+
+    /// What was read; `end` is where the text ends.
+    pub(crate) fn finish(
+        mut self,
+        end: Place,
+        format: Format,
+        conventions: Conventions,
+        options: &Options,
+    ) -> Result<Imported, ReadError> {
+        // Our own say what their key is.
+        let keys = if format == Format::JsonLines { crate::Keys::Single } else { options.keys };
+        for (function, process, at) in std::mem::take(&mut self.crashes) {
+            if self.operations.iter().any(|operation| operation.op.f == function) {
+                return Err(self.not_invoked(process, at));
+            }
+            self.account.remark("infos of processes that had nothing in progress, left out", at.line);
+        }
+        self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
+        self.operations.append(&mut self.uninvoked);
+        let is_records = !self.records.is_empty();
+        self.put_records();
+        self.put_before();
+        self.name_the_nameless().ok_or_else(|| end.error("there are no process numbers left"))?;
+        let names = self.parties.number(&mut self.operations);
+        self.account.names = names.ok_or_else(|| end.error("there are no process numbers left"))?;
+        let independent = keys::split(&mut self.operations, &self.columns, keys)?;
+        for (index, said) in std::mem::take(&mut self.answers) {
+            let operation = &mut self.operations[index as usize];
+            let place = Place {
+                line: operation.completed.unwrap_or(operation.invoked).line,
+                column: self.columns[index as usize].1 as usize,
+            };
+            let said = match keys::into_tuple(said.clone()) {
+                Ok((_, said)) if independent => said,
+                _ => said,
+            };
+            match completion::settle(operation, said).map_err(|message| place.error(message))? {
+                Settled::Plain => {}
+                Settled::Refused => {
+                    self.account.remark("answers of false, taken as operations that did not happen", place.line);
+                }
+            }
+        }
+        let missing_results =
+            || self.unused.missing_results(&self.operations, is_records).filter(|_| options.nil_read.is_none());
+        if let Some(message) = self.unused.missing_values(&self.operations, is_records).or_else(missing_results) {
+            let line = self.operations.first().map_or(1, |first| first.invoked.line);
+            return Err(Place { line, column: 1 }.error(message));
+        }
+        let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
+        if names && matches!(format, Format::Json | Format::Records) {
+            json_keys::unify(&mut operations);
+        }
+        // Of a text without line breaks only positions tell where something is.
+        let last = operations.iter().filter_map(|operation| operation.completed).map(|end| end.line).max();
+        let one_line = operations.len() > 1 && last == operations.first().map(|first| first.invoked.line);
+        let mut history =
+            Imported { format, conventions, operations, nemesis, entries, independent, events, truncated, account };
+        match options.order {
+            // Nothing else orders records.
+            _ if is_records => order_by_time(&mut history)?,
+            Order::Time => order_by_time(&mut history)?,
+            Order::Auto if self.backwards && format != Format::JsonLines => told_or_refused(&mut history)?,
+            Order::Auto | Order::Text => {}
+        }
+        if one_line {
+            for operation in &mut history.operations {
+                operation.invoked.line = 0;
+                operation.completed.iter_mut().for_each(|moment| moment.line = 0);
+            }
+        }
+        Ok(history)
+    }
+
+    /// Puts what began before the excerpt at its beginning.
+    fn put_before(&mut self) {
+        if self.before.is_empty() {
+            return;
+        }
+        let before = std::mem::take(&mut self.before);
+        let shift = before.len() as u64;
+        for operation in &mut self.operations {
+            operation.invoked.index += shift;
+            operation.completed.iter_mut().for_each(|moment| moment.index += shift);
+        }
+        self.nemesis.iter_mut().for_each(|entry| entry.at.index += shift);
+        self.account.final_from = self.account.final_from.map(|from| from + shift);
+        self.nameless.iter_mut().for_each(|at| *at += before.len());
+        self.answers.iter_mut().for_each(|(at, _)| *at += before.len() as u32);
+        self.entries += shift;
+        // They began no later than anything that is here.
+        let all = self.operations.iter().chain(before.iter().map(|(operation, _)| operation));
+        let earliest = all.flat_map(|o| [o.invoked.time_ns, o.completed.and_then(|end| end.time_ns)]).flatten().min();
+        let mut columns = Vec::with_capacity(before.len() + self.columns.len());
+        let mut operations = Vec::with_capacity(before.len() + self.operations.len());
+        for (index, (mut operation, column)) in (0..).zip(before) {
+            self.account.remark("operations that began before the excerpt", operation.invoked.line);
+            operation.invoked.index = index;
+            operation.invoked.time_ns = earliest;
+            operation.completed.iter_mut().for_each(|moment| moment.index += shift);
+            self.account.before.push(operation.process);
+            operations.push(operation);
+            columns.push(column);
+        }
+        self.account.before.sort_unstable();
+        operations.append(&mut self.operations);
+        columns.append(&mut self.columns);
+        (self.operations, self.columns) = (operations, columns);
+    }
+
+    /// Gives each operation of an unnamed client a process of its own.
+    fn name_the_nameless(&mut self) -> Option<()> {
+        if self.nameless.is_empty() {
+            return Some(());
+        }
+        // Those that have names are numbered later, behind these.
+        let numbers = self.operations.iter().map(|operation| operation.process.0);
+        let mut next = numbers.filter(|number| !self.parties.has(*number)).max().unwrap_or(0);
+        for at in &self.nameless {
+            next = next.checked_add(1)?;
+            self.operations[*at].process = Process(next);
+        }
+        Some(())
+    }
+}
+
+/// Counts times in a unit that is finer by this factor; `None` if one can't be counted so.
+pub(crate) fn recount<'o>(
+    operations: impl Iterator<Item = &'o mut Operation>,
+    nemesis: &mut [NemesisEntry],
+    factor: i64,
+) -> Option<()> {
+    let ends = operations.flat_map(|operation| [Some(&mut operation.invoked), operation.completed.as_mut()]);
+    let moments = ends.flatten().chain(nemesis.iter_mut().map(|entry| &mut entry.at));
+    for time in moments.filter_map(|moment| moment.time_ns.as_mut()) {
+        *time = time.checked_mul(factor)?;
+    }
+    Some(())
+}
+
+fn too_far(time: Stamp, at: Place) -> ReadError {
+    at.error(format!("the time {time} is too far from those of other lines"))
+}
+
+/// Puts a history into the order of its times.
+pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
+    let is = |operation: &Operation| (operation.process, operation.invoked.line);
+    let from = history.account.final_from;
+    let last = from.and_then(|from| history.operations.iter().find(|o| o.invoked.index >= from).map(is));
+    let unclear = order::by_time(&mut history.operations, &mut history.nemesis)
+        .map_err(|(line, message)| Place { line, column: 1 }.error(message))?;
+    for line in unclear {
+        let what = "moments at which several processes end one operation and begin the next: the times are too coarse \
+                    to tell their order, which is taken as if all had ended first";
+        history.account.remark(what, line);
+    }
+    let found = last.and_then(|last| history.operations.iter().find(|operation| is(operation) == last));
+    history.account.final_from = found.map(|operation| operation.invoked.index);
+    Ok(())
+}
+
+/// Refuses a history whose times contradict its text, and tells if they run back.
+fn told_or_refused(history: &mut Imported) -> Result<(), ReadError> {
+    match order::disorder(&history.operations) {
+        Some(found) if found.grave => Err(Place { line: found.lines.1, column: 1 }.error(format!(
+            "its time is {} before that of line {}: the times contradict the order of the text, as in logs of several \
+             clients one after the other. Say which is right: --order time, or --order text",
+            found.by, found.lines.0
+        ))),
+        Some(found) => {
+            let what = format!(
+                "times before those of earlier lines, by up to {}; taken in the order of the text (--order time \
+                 decides otherwise)",
+                found.by
+            );
+            history.account.remark(&what, found.lines.1);
+            Ok(())
+        }
+        None => Ok(()),
+    }
+}
+
+/// A column beyond four thousand million is as good as that.
+fn column(at: Place) -> u32 {
+    u32::try_from(at.column).unwrap_or(u32::MAX)
+}

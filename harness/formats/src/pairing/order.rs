@@ -1,0 +1,176 @@
+//! Which order a history has: that of its text, or that of its times.
+//!
+//! A text written by one recorder is in order whatever the times say, which are often taken a moment
+//! before. Logs of several clients, one after the other, are not: there the times contradict the
+//! text, and whoever judged by the text would judge another history.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use duress_core::history::{Moment, NemesisEntry, Operation, Process};
+
+/// Times may run back by this share of a history's length, one in so many, before they contradict
+/// the order of the text.
+const TOLERANCE: i128 = 10;
+
+/// They are told where they run back by more than one in so many.
+pub(crate) const TOLD: i128 = 100;
+
+/// Two entries whose times and places in the text disagree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Disorder {
+    /// The line that comes first in the text, and that which comes later but says that it was before.
+    pub(crate) lines: (usize, usize),
+    /// By how much, in the unit of the history's times.
+    pub(crate) by: i64,
+    /// Whether the text can't be the order in which things happened.
+    pub(crate) grave: bool,
+}
+
+/// One end of an operation.
+#[derive(Clone, Copy)]
+struct End {
+    operation: u32,
+    completes: bool,
+}
+
+/// A time, where it stands, and what it is of.
+type Timed = (i64, Moment, End);
+
+/// The moments of all operations, in the order of the text.
+fn ends(operations: &[Operation]) -> Vec<(Moment, End)> {
+    let mut ends = Vec::with_capacity(operations.len() * 2);
+    for (at, operation) in operations.iter().enumerate() {
+        ends.push((operation.invoked, End { operation: at as u32, completes: false }));
+        ends.extend(operation.completed.map(|moment| (moment, End { operation: at as u32, completes: true })));
+    }
+    ends.sort_unstable_by_key(|(moment, _)| moment.index);
+    ends
+}
+
+/// Where times contradict the order of the text most. O(n log n).
+///
+/// If one operation is over before another begins, in a text that was written as things happened, the
+/// other can't have ended before the first began, however early or late their times were taken.
+pub(crate) fn disorder(operations: &[Operation]) -> Option<Disorder> {
+    let ends = ends(operations);
+    let times = || ends.iter().filter_map(|(moment, _)| moment.time_ns);
+    let length = i128::from(times().max()?) - i128::from(times().min()?);
+    // The latest time so far; and of operations that are over, the latest at which one began, which
+    // is noted for each operation when that begins.
+    let mut latest: Option<(i64, usize)> = None;
+    let mut begun: Option<(i64, usize)> = None;
+    let mut before: Vec<Option<(i64, usize)>> = vec![None; operations.len()];
+    let mut worst: Option<Disorder> = None;
+    for (moment, end) in ends {
+        let Some(time) = moment.time_ns else { continue };
+        let operation = &operations[end.operation as usize];
+        let inverted = match end.completes {
+            false => {
+                before[end.operation as usize] = begun;
+                None
+            }
+            true => {
+                begun = begun.max(operation.invoked.time_ns.map(|time| (time, operation.invoked.line)));
+                before[end.operation as usize].filter(|(began, _)| time < *began)
+            }
+        };
+        if let Some((other, line)) = inverted.or(latest.filter(|(latest, _)| time < *latest)) {
+            let by = other.saturating_sub(time);
+            let grave = inverted.is_some() || i128::from(by) * TOLERANCE > length;
+            let found = Disorder { lines: (line, moment.line), by, grave };
+            if i128::from(by) * TOLD > length && worst.is_none_or(|worst| (worst.grave, worst.by) < (grave, by)) {
+                worst = Some(found);
+            }
+        }
+        latest = latest.max(Some((time, moment.line)));
+    }
+    worst
+}
+
+/// Puts operations into the order of their times, and says where that can't be done. What happened
+/// at the same time overlaps, but for the operations of one process. O(n log n).
+/// Where that can't be told, the lines are given.
+pub(crate) fn by_time(
+    operations: &mut [Operation],
+    nemesis: &mut [NemesisEntry],
+) -> Result<Vec<usize>, (usize, String)> {
+    let ends = ends(operations);
+    let mut last: BTreeMap<Process, (i64, usize)> = BTreeMap::new();
+    let mut timed: Vec<Timed> = Vec::with_capacity(ends.len());
+    for (moment, end) in ends {
+        let time = moment.time_ns.ok_or((
+            moment.line,
+            "it has no time to order it by; --map time=FIELD says which field has it".to_string(),
+        ))?;
+        let process = operations[end.operation as usize].process;
+        if let Some((earlier, line)) = last.insert(process, (time, moment.line)).filter(|(earlier, _)| *earlier > time)
+        {
+            let message = format!(
+                "its time, {time}, is before that of line {line}, {earlier}, which the same process wrote earlier"
+            );
+            return Err((moment.line, message));
+        }
+        timed.push((time, moment, end));
+    }
+    timed.sort_by_key(|(time, ..)| *time);
+    let mut order: Vec<(i64, End)> = Vec::with_capacity(timed.len());
+    let mut unclear = Vec::new();
+    for instant in timed.chunk_by(|a, b| a.0 == b.0) {
+        unclear.extend(at_once(instant, operations, &mut order));
+    }
+    let mut entries = nemesis.iter_mut().collect::<Vec<_>>();
+    entries.sort_by_key(|entry| entry.at.time_ns);
+    let mut entries = entries.into_iter().peekable();
+    let mut index = 0;
+    for (time, end) in order {
+        while let Some(entry) = entries.next_if(|entry| entry.at.time_ns.is_none_or(|at| at < time)) {
+            entry.at.index = index;
+            index += 1;
+        }
+        let operation = &mut operations[end.operation as usize];
+        match (&mut operation.completed, end.completes) {
+            (Some(moment), true) => moment.index = index,
+            _ => operation.invoked.index = index,
+        }
+        index += 1;
+    }
+    for (entry, index) in entries.zip(index..) {
+        entry.at.index = index;
+    }
+    operations.sort_by_key(|operation| operation.invoked.index);
+    nemesis.sort_by_key(|entry| entry.at.index);
+    Ok(unclear)
+}
+
+/// Orders what has the same time: whatever can begin begins first, so that it overlaps with all else.
+/// What one process did at one moment stays in its order; if several processes ended something and
+/// began something else, how those lie to each other can't be told, and the line of one is given.
+fn at_once(instant: &[Timed], operations: &[Operation], order: &mut Vec<(i64, End)>) -> Option<usize> {
+    if let [(time, _, end)] = instant {
+        order.push((*time, *end));
+        return None;
+    }
+    let mut by_process: BTreeMap<Process, VecDeque<Timed>> = BTreeMap::new();
+    for one in instant {
+        by_process.entry(operations[one.2.operation as usize].process).or_default().push_back(*one);
+    }
+    let mut unclear = None;
+    loop {
+        for own in by_process.values_mut() {
+            if let Some((time, _, end)) = own.front().copied().filter(|(.., end)| !end.completes) {
+                own.pop_front();
+                order.push((time, end));
+            }
+        }
+        let goes_on = |own: &&mut VecDeque<Timed>| own.iter().any(|(.., end)| !end.completes);
+        let ended: Vec<Timed> = by_process.values_mut().filter(goes_on).filter_map(VecDeque::pop_front).collect();
+        order.extend(ended.iter().map(|(time, _, end)| (*time, *end)));
+        match &ended[..] {
+            [] => break,
+            [_] => {}
+            [(_, moment, _), ..] => unclear = Some(moment.line),
+        }
+    }
+    order.extend(by_process.into_values().flatten().map(|(time, _, end)| (time, end)));
+    unclear
+}

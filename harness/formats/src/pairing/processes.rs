@@ -1,0 +1,102 @@
+//! Who did something: clients by number or by name, and what is no client.
+//!
+//! A client invokes operations and learns that they happened or failed. What only ever has `info`
+//! is none: Jepsen's nemesis, and others that note down what they do to the cluster.
+
+use std::collections::HashMap;
+
+use duress_core::history::{Name, Operation, Process, Value};
+
+/// A process as a text names it.
+#[derive(Clone, Debug)]
+pub(crate) enum Who {
+    /// A whole number that is not negative.
+    Number(u64),
+    /// Anything else: `"client-1"`, `:w1`, `-1`, a UUID, a list.
+    Named(Value),
+    /// A client that the text does not name.
+    Nobody,
+}
+
+impl Who {
+    pub(crate) fn of(value: Value) -> Who {
+        match value {
+            Value::Nil => Who::Nobody,
+            Value::Int(number) if number >= 0 => Who::Number(number.cast_unsigned()),
+            other => Who::Named(other),
+        }
+    }
+
+    /// Whether it bears the name that Jepsen gives to what harms the cluster.
+    pub(crate) fn is_nemesis(&self) -> bool {
+        matches!(self, Who::Named(Value::Keyword(name) | Value::Text(name) | Value::Symbol(name)) if name == "nemesis")
+    }
+}
+
+/// One of the processes that have names.
+pub(crate) struct Party {
+    name: Value,
+    /// It has invoked something, or learned that something happened or failed.
+    pub(crate) is_client: bool,
+    /// The line of its first `info`, from before it was known to be a client.
+    pub(crate) noted: Option<usize>,
+}
+
+/// The processes that have names. Until all are known each has a number from the end of all numbers.
+#[derive(Default)]
+pub(crate) struct Parties {
+    known: HashMap<Value, usize>,
+    list: Vec<Party>,
+}
+
+impl Parties {
+    /// The process of a name, and its number until [`Parties::number`] gives it another.
+    pub(crate) fn of(&mut self, name: &Value) -> (u64, &mut Party) {
+        let at = match self.known.get(name) {
+            Some(at) => *at,
+            None => {
+                self.known.insert(name.clone(), self.list.len());
+                self.list.push(Party { name: name.clone(), is_client: false, noted: None });
+                self.list.len() - 1
+            }
+        };
+        (u64::MAX - at as u64, &mut self.list[at])
+    }
+
+    /// Whether a number stands for a name.
+    pub(crate) fn has(&self, process: u64) -> bool {
+        u64::MAX - process < self.list.len() as u64
+    }
+
+    /// The name that a process has in the text.
+    pub(crate) fn told(&self, process: u64) -> String {
+        match self.list.get((u64::MAX - process) as usize) {
+            Some(party) => party.name.to_string(),
+            None => process.to_string(),
+        }
+    }
+
+    /// Gives clients that have names the numbers after all others, and tells which. `None` if there
+    /// are none left.
+    pub(crate) fn number(&self, operations: &mut [Operation]) -> Option<Vec<Name>> {
+        if !self.list.iter().any(|party| party.is_client) {
+            return Some(Vec::new());
+        }
+        let first_named = u64::MAX - (self.list.len() as u64 - 1);
+        let numbers = operations.iter().map(|operation| operation.process.0).filter(|number| *number < first_named);
+        let mut next = numbers.max().map_or(Some(0), |last| last.checked_add(1));
+        let mut names = Vec::new();
+        let mut given = vec![0; self.list.len()];
+        for (at, party) in self.list.iter().enumerate().filter(|(_, party)| party.is_client) {
+            given[at] = next?;
+            names.push(Name { process: Process(next?), name: party.name.clone() });
+            next = next?.checked_add(1);
+        }
+        for process in operations.iter_mut().map(|operation| &mut operation.process.0) {
+            if *process >= first_named {
+                *process = given[(u64::MAX - *process) as usize];
+            }
+        }
+        Some(names)
+    }
+}

@@ -1,0 +1,74 @@
+//! The general reader: detects the format of a text and runs the reader of that format.
+
+use std::io::Read;
+
+use duress_core::history::{Conventions, Format, Imported};
+
+use crate::error::ReadError;
+use crate::input::open;
+use crate::input::source::Source;
+use crate::readers::{calls, csv, events, jepsen_log, op_map, sessions};
+use crate::{Options, Order, conventions, detect, fast_path, pairing};
+
+/// Reads a history. It may have no operations at all; then nothing can be said of it.
+pub fn read(bytes: &[u8], options: &Options) -> Result<Imported, ReadError> {
+    read_from(bytes, options)
+}
+
+/// Reads a history from a file or pipe; gzip, zstd and xz are recognized by their first bytes. Linear
+/// in its length; the text itself is not kept.
+pub fn read_from(from: impl Read, options: &Options) -> Result<Imported, ReadError> {
+    read_text(open(Box::new(from), options)?, options)
+}
+
+/// Reads the text that [`fast_path::read`] kept.
+pub fn read_again(text: fast_path::Text<'_>, options: &Options) -> Result<Imported, ReadError> {
+    read_text(text.0, options)
+}
+
+fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, ReadError> {
+    let mut source = Source::new(text, options.max_bytes)?;
+    let found = || detect(source.window().as_bytes());
+    let format = match options.format {
+        Some(format) => format,
+        // Only records have fields to be told.
+        None if options.columns.are_of_records() => match found() {
+            Format::Json | Format::Records | Format::JsonLines => Format::Records,
+            _ => Format::Csv,
+        },
+        None => found(),
+    };
+    if matches!(format, Format::Plume | Format::Sessions | Format::DbCop) {
+        if options.order == Order::Time {
+            return Err(source.end().error("these transactions have no times"));
+        }
+        let mut history = sessions::read(&mut source, format)?;
+        history.account.excerpt = options.excerpt;
+        return Ok(history);
+    }
+    let stated = conventions::Stated::of(format, source.window());
+    let mut pairing = pairing::Pairing::default();
+    if options.excerpt {
+        pairing.is_excerpt();
+    }
+    if options.order == Order::Time {
+        pairing.is_by_time();
+    }
+    match format {
+        Format::JsonLines => events::read(&mut source, &mut pairing)?,
+        Format::Json => op_map::read(&mut source, op_map::Syntax::Json, &options.columns, &mut pairing)?,
+        Format::Records => op_map::read(&mut source, op_map::Syntax::Records, &options.columns, &mut pairing)?,
+        Format::Edn | Format::Porcupine => {
+            op_map::read(&mut source, op_map::Syntax::Edn, &options.columns, &mut pairing)?;
+        }
+        Format::Csv => csv::read(&mut source, &options.columns, &mut pairing)?,
+        Format::Intervals => csv::intervals(&mut source, &mut pairing)?,
+        Format::Calls => calls::read(&mut source, &mut pairing)?,
+        Format::JepsenLog => jepsen_log::read(&mut source, jepsen_log::Columns::Marked, &mut pairing)?,
+        Format::HistoryText => jepsen_log::read(&mut source, jepsen_log::Columns::Bare, &mut pairing)?,
+        Format::Plume | Format::Sessions | Format::DbCop => {}
+    }
+    let mut history = pairing.finish(source.end(), format, Conventions::of(format), options)?;
+    stated.apply(&mut history, options);
+    Ok(history)
+}

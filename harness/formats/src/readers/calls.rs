@@ -1,0 +1,159 @@
+//! Calls and returns of methods, a line each, as Violat and LiMo have them: `[1] call push(5)`, then
+//! `[1] return`. The number names the operation, or the thread that does one at a time. `#` begins a
+//! comment; `# @object atomic-queue` says what it is of.
+
+use std::io::Read;
+
+use duress_core::history::conventions::only_gives;
+use duress_core::history::syntax::Fault;
+use duress_core::history::{Function, Outcome, Value};
+
+use crate::error::ReadError;
+use crate::input::source::Source;
+use crate::pairing::processes::Who;
+use crate::pairing::{Entry, Kind, Pairing};
+use crate::record::plain;
+
+/// Whether a line is a call.
+pub(crate) fn is_call(line: &str) -> bool {
+    parts(line).is_some_and(|(_, rest, _)| rest.starts_with("call "))
+}
+
+/// The name in brackets, the rest, and where that begins.
+fn parts(line: &str) -> Option<(&str, &str, usize)> {
+    let (name, rest) = line.strip_prefix('[')?.split_once(']')?;
+    let rest = rest.trim_start();
+    let is_name = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.'));
+    is_name.then(|| (name, rest.trim_end(), line.len() - rest.len()))
+}
+
+pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
+    // What each open call is of, and the result that already stood with the call.
+    let mut open: std::collections::HashMap<String, (Function, Value)> = Default::default();
+    let mut object = String::new();
+    while let Some((start, end)) = source.line()? {
+        let line = source.window()[start..end].trim_end();
+        if let Some(comment) = line.trim_start().strip_prefix('#') {
+            if let Some(named) = comment.trim().strip_prefix("@object") {
+                object = named.trim().to_string();
+                if let Some(model) = model_of(&object) {
+                    pairing.name_model(model, source.place(start));
+                }
+            }
+            continue;
+        }
+        if line.is_empty() {
+            continue;
+        }
+        let indent = line.len() - line.trim_start().len();
+        let is_cut = is_incomplete(line.trim_start());
+        let entry = match parts(line.trim_start()) {
+            Some((_, rest, at)) if rest.contains("] call ") || rest.contains("] return") => {
+                Err(Fault::new(start + indent + at, "another call or return follows; each needs a line of its own"))
+            }
+            Some((name, rest, at)) => entry(name, rest, start + indent + at, &object, &mut open),
+            None => Err(Fault::new(start, "a line must be [1] call method(value) or [1] return value")),
+        };
+        match entry {
+            Ok(entry) => {
+                let place = source.place(start);
+                pairing.push(entry, place)?;
+            }
+            Err(_) if is_cut && source.is_unterminated(start) && pairing.cut_line(source.place(start)) => break,
+            Err(fault) => return Err(source.locate(fault)),
+        }
+    }
+    Ok(())
+}
+
+/// The model for the object that Violat, LiMo or PolyLin name in a heading.
+pub(crate) fn model_of(object: &str) -> Option<&'static str> {
+    ["queue", "stack"].into_iter().find(|model| object.strip_prefix("atomic-").unwrap_or(object) == *model)
+}
+
+/// Whether a line is the start of a call or return, and can't be a whole one.
+fn is_incomplete(line: &str) -> bool {
+    match parts(line) {
+        Some((_, rest, _)) if rest.starts_with("call ") => rest.contains('(') && !rest.contains(')'),
+        Some((_, rest, _)) => "call".starts_with(rest) || "retur".starts_with(rest),
+        None => line.starts_with('[') && !line.contains(']'),
+    }
+}
+
+fn entry(
+    name: &str,
+    rest: &str,
+    at: usize,
+    object: &str,
+    open: &mut std::collections::HashMap<String, (Function, Value)>,
+) -> Result<Entry, Fault> {
+    let of = |kind, function, value| Entry {
+        kind,
+        who: Who::of(plain(name)),
+        function,
+        key: None,
+        value,
+        error: None,
+        time: None,
+        index: None,
+        client: None,
+        asked: None,
+        node: None,
+        term: None,
+        committed: None,
+        is_final: false,
+    };
+    if let Some(call) = rest.strip_prefix("call ") {
+        let call = call.trim();
+        let (method, arguments) = match call.split_once('(') {
+            Some((method, arguments)) => match arguments.strip_suffix(')') {
+                Some(arguments) => (method, arguments),
+                None => return Err(Fault::new(at, "the parenthesis is never closed")),
+            },
+            None => call.split_once(' ').unwrap_or((call, "")),
+        };
+        let (function, argument) = (method_of(method.trim(), object), values(arguments));
+        // Some say here what a read is to give back.
+        let gives = only_gives(&function);
+        let (value, told) = if gives { (Value::Nil, argument) } else { (argument, Value::Nil) };
+        if !gives && is_empty(&value) {
+            return Err(Fault::new(at, "an element named empty can't be told from the result of an empty container"));
+        }
+        let told = if is_empty(&told) { Value::Nil } else { told };
+        open.insert(name.to_string(), (function.clone(), told));
+        return Ok(of(Kind::Invoke, function, value));
+    }
+    let Some(returned) = rest.strip_prefix("return") else {
+        return Err(Fault::new(at, "call or return was expected"));
+    };
+    let Some((function, told)) = open.remove(name) else {
+        return Err(Fault::new(at, format!("[{name}] returns from a call that it did not make")));
+    };
+    let returned = values(returned.trim().trim_start_matches("=>"));
+    if only_gives(&function) && is_empty(&returned) {
+        return Ok(of(Kind::Complete(Outcome::Ok), function, Value::Nil));
+    }
+    Ok(of(Kind::Complete(Outcome::Ok), function, if returned.is_nil() { told } else { returned }))
+}
+
+/// Whether a result says that the container had no element.
+fn is_empty(value: &Value) -> bool {
+    matches!(value, Value::Text(word) | Value::Keyword(word) if word.eq_ignore_ascii_case("empty"))
+}
+
+fn values(text: &str) -> Value {
+    let mut values: Vec<Value> = text.split(',').map(plain).collect();
+    if values.len() == 1 { values.pop().unwrap_or_default() } else { Value::Vector(values) }
+}
+
+/// A method as the operation that it is of its object: queues and stacks may both have `add` and `rem`.
+fn method_of(method: &str, object: &str) -> Function {
+    let name = match (method, object) {
+        ("add" | "put" | "enq", object) if object.contains("queue") => "enqueue",
+        ("rem" | "remove" | "get" | "deq", object) if object.contains("queue") => "dequeue",
+        ("add" | "put", object) if object.contains("stack") => "push",
+        ("rem" | "remove" | "get", object) if object.contains("stack") => "pop",
+        _ => method,
+    };
+    Function::named(name)
+}

@@ -1,0 +1,301 @@
+//! Records as text: comma-separated values (RFC 4180; semicolons and tabs too), and PolyLin's lines
+//! `operation value start end`.
+
+use std::io::Read;
+
+use duress_core::history::conventions::only_gives;
+use duress_core::history::syntax::Fault;
+use duress_core::history::{Function, Value};
+use smol_str::{SmolStr, format_smolstr};
+
+use super::calls;
+use crate::error::ReadError;
+use crate::input::source::Source;
+use crate::pairing::Pairing;
+use crate::record::{self, Columns, Field, Record};
+use crate::timestamp::Stamp;
+
+/// What may stand between columns.
+const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// The separator of a heading: a line that names the function and the times of operations.
+pub(crate) fn heading(line: &str) -> Option<char> {
+    SEPARATORS.into_iter().find(|separator| record::has_times(line.split(*separator).map(unquoted)))
+}
+
+fn unquoted(cell: &str) -> &str {
+    cell.trim().trim_matches('"')
+}
+
+/// The separator that Excel's `sep=;` line declares.
+pub(crate) fn declared_separator(line: &str) -> Option<char> {
+    let mut rest = line.trim_matches('"').strip_prefix("sep=")?.chars();
+    rest.next().filter(|separator| rest.all(|other| other == *separator))
+}
+
+/// The columns of a table, from its first row.
+struct Layout {
+    separator: char,
+    /// The name and the meaning of each column.
+    columns: Vec<(SmolStr, Option<Field>)>,
+    has_heading: bool,
+}
+
+pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
+    let mut layout: Option<Layout> = None;
+    let mut declared = None;
+    let mut titles = title_lines(source.window());
+    while let Some((mut start, mut end)) = source.line()? {
+        let first = &source.window()[start..end];
+        if layout.is_none()
+            && let Some(separator) = declared_separator(first)
+        {
+            declared = Some(separator);
+            titles = titles.saturating_sub(1);
+            continue;
+        }
+        if titles > 0 {
+            titles -= 1;
+            if !is_empty_row(first) && !first.starts_with('#') {
+                pairing.remark("lines above the heading, left out", source.place(start).line);
+            }
+            continue;
+        }
+        // A line break within quotes belongs to the cell.
+        let quotes = |text: &str| text.matches('"').count() % 2 == 1;
+        let mut open = quotes(first) && !first.starts_with('#');
+        while open {
+            let length = end - start;
+            let Some(longer) = source.longer(start)? else { break };
+            (start, end) = longer;
+            open ^= quotes(&source.window()[start + length..end]);
+        }
+        let line = source.window()[start..end].trim_end_matches(['\r', '\n']);
+        if is_empty_row(line) {
+            continue;
+        }
+        if let Some(comment) = line.strip_prefix('#') {
+            let known = layout.as_ref().is_some_and(|layout| {
+                comment.matches(layout.separator).count() + 1 == layout.columns.len()
+                    && !comment.starts_with([' ', '#'])
+            });
+            if known {
+                let words = "this may be an operation or a comment: put the # in quotes, or a blank behind it";
+                return Err(source.locate(Fault::new(start, words)));
+            }
+            continue;
+        }
+        let is_first = layout.is_none();
+        let layout = layout.get_or_insert_with(|| layout_of(line, declared, columns));
+        if is_first && layout.columns.iter().all(|(_, field)| field.is_none()) {
+            return Err(source.locate(Fault::new(
+                start,
+                "this names no column that is known; --map says which is which, as in --map \
+                 process=1,f=2,value=3,call=4,return=5",
+            )));
+        }
+        if is_first && let Some(missing) = columns.missing(&cells_of(line, layout.separator)) {
+            return Err(source.locate(Fault::new(start, missing)));
+        }
+        if is_first && layout.has_heading {
+            continue;
+        }
+        let record = row(line, start, layout, columns);
+        let is_short = || open || line.matches(layout.separator).count() + 1 < layout.columns.len();
+        if record.is_err()
+            && (is_short() || ends_within_time(line, layout))
+            && source.is_unterminated(start)
+            && pairing.cut_line(source.place(start))
+        {
+            break;
+        }
+        push(source, record, start, pairing)?;
+    }
+    Ok(())
+}
+
+/// Whether a row's last cell is its return time, and shorter than its call time.
+fn ends_within_time(line: &str, layout: &Layout) -> bool {
+    let cells = cells_of(line, layout.separator);
+    let cell = |field| cells.get(layout.columns.iter().position(|(_, of)| *of == Some(field))?);
+    layout.columns.last().is_some_and(|(_, field)| *field == Some(Field::Return))
+        && cell(Field::Return).zip(cell(Field::Call)).is_some_and(|(end, call)| end.len() < call.len())
+}
+
+/// Spreadsheets save an empty row as its separators.
+fn is_empty_row(line: &str) -> bool {
+    line.chars().all(|c| c.is_whitespace() || c == '"' || SEPARATORS.contains(&c))
+}
+
+/// How many lines, such as a title, may stand above the heading.
+const MAX_TITLE_LINES: usize = 16;
+
+/// The number of lines above the heading. Zero without a heading, or if a line above it has as many cells.
+pub(crate) fn title_lines(text: &str) -> usize {
+    let mut widest = 0;
+    for (number, line) in text.lines().take(MAX_TITLE_LINES).enumerate() {
+        let width = line.split(SEPARATORS).filter(|cell| !unquoted(cell).is_empty()).count();
+        if heading(line).is_some() && !line.starts_with('#') {
+            return if widest < width { number } else { 0 };
+        }
+        widest = widest.max(width);
+    }
+    0
+}
+
+fn layout_of(line: &str, declared: Option<char>, columns: &Columns) -> Layout {
+    let often = |separator: &char| line.matches(*separator).count();
+    let separator = declared.or(heading(line)).or(SEPARATORS.into_iter().max_by_key(often)).unwrap_or(',');
+    let cells = cells_of(line, separator);
+    let fields: Vec<_> = cells.iter().enumerate().map(|(place, name)| columns.field(Some(name), place)).collect();
+    // A heading has no times in the columns of times.
+    let mut times = cells.iter().zip(&fields).filter(|(_, field)| matches!(field, Some(Field::Call | Field::Return)));
+    let has_heading = times.all(|(cell, _)| Stamp::of(&with_decimal_point(record::plain(cell))).is_none());
+    let name = |place: usize| match cells[place] {
+        name if has_heading && !name.is_empty() => name.into(),
+        _ => format_smolstr!("{}", place + 1),
+    };
+    let columns = fields.into_iter().enumerate().map(|(place, field)| (name(place), field)).collect();
+    Layout { separator, columns, has_heading }
+}
+
+/// Turns `1,5` into `1.5`.
+fn with_decimal_point(value: Value) -> Value {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    match value.as_text().and_then(|text| text.split_once(',')) {
+        Some((whole, fraction)) if is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction) => {
+            record::plain(&format!("{whole}.{fraction}"))
+        }
+        _ => value,
+    }
+}
+
+/// The cells of the first line, without their quotes.
+fn cells_of(line: &str, separator: char) -> Vec<&str> {
+    line.split(separator).map(unquoted).collect()
+}
+
+/// The operation of a line that begins at byte `at`.
+fn row(line: &str, at: usize, layout: &Layout, columns: &Columns) -> Result<Record, Fault> {
+    let meanings = &layout.columns;
+    let mut cells = cells(line, at, layout.separator)?;
+    while cells.len() > meanings.len() && cells.last().is_some_and(|(value, _)| value.is_nil()) {
+        cells.pop();
+    }
+    if cells.len() > meanings.len() {
+        return Err(Fault::new(cells[meanings.len()].1, "there are more columns than in the first line"));
+    }
+    // What was cut off is not known to have been empty.
+    if cells.len() < meanings.len() {
+        let (here, there) = (cells.len(), meanings.len());
+        return Err(Fault::new(at, format!("there are {here} columns, and {there} in the first line")));
+    }
+    let (mut fields, mut unused) = (Vec::new(), Vec::new());
+    for ((value, spot), (name, field)) in cells.into_iter().zip(meanings) {
+        let is_time = matches!(field, Some(Field::Call | Field::Return));
+        let has_decimal_comma = layout.separator == ';' || (is_time && layout.separator != ',');
+        let value = if has_decimal_comma { with_decimal_point(value) } else { value };
+        match field {
+            Some(field) => fields.push((*field, value, spot)),
+            None => unused.push((name.clone(), value, spot)),
+        }
+    }
+    Record::with_unused(fields, unused, columns, at)
+}
+
+/// The cells of a line, each with its place. Quotes say nothing of what a cell is: some writers put all in them.
+fn cells(line: &str, at: usize, separator: char) -> Result<Vec<(Value, usize)>, Fault> {
+    let mut cells = Vec::new();
+    let mut from = 0;
+    loop {
+        let rest = &line[from..];
+        let blank = rest.len() - rest.trim_start_matches(' ').len();
+        let spot = at + from;
+        let Some(quoted) = rest[blank..].strip_prefix('"') else {
+            let end = rest.find(separator).unwrap_or(rest.len());
+            cells.push((record::plain(&rest[..end]), spot));
+            if end == rest.len() {
+                return Ok(cells);
+            }
+            from += end + separator.len_utf8();
+            continue;
+        };
+        let mut text = String::new();
+        let mut parts = quoted.split('"').peekable();
+        let mut length = 0;
+        loop {
+            let Some(part) = parts.next() else { return Err(Fault::new(spot, "this quote is never closed")) };
+            text.push_str(part);
+            length += part.len() + 1;
+            match parts.peek() {
+                // Two quotes are one.
+                Some(next) if next.is_empty() && quoted[length..].starts_with('"') => {
+                    parts.next();
+                    text.push('"');
+                    length += 1;
+                }
+                Some(_) => break,
+                None => return Err(Fault::new(spot, "this quote is never closed")),
+            }
+        }
+        cells.push((record::plain(&text), spot));
+        let after = &quoted[length..];
+        let gap = after.len() - after.trim_start_matches(' ').len();
+        from = line.len() - after.len() + gap;
+        match line[from..].chars().next() {
+            None => return Ok(cells),
+            Some(next) if next == separator => from += separator.len_utf8(),
+            Some(_) => return Err(Fault::new(at + from, "there is something after the closing quote")),
+        }
+    }
+}
+
+fn push<R: Read>(
+    source: &mut Source<R>,
+    record: Result<Record, Fault>,
+    at: usize,
+    pairing: &mut Pairing,
+) -> Result<(), ReadError> {
+    match record {
+        Ok(record) => {
+            let place = source.place(at);
+            pairing.record(record, place)
+        }
+        Err(fault) => Err(source.locate(fault)),
+    }
+}
+
+/// Whether a line is one of PolyLin's.
+pub(crate) fn is_interval(line: &str) -> bool {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    matches!(words[..], [name, _, start, end] if name.starts_with(|c: char| c.is_alphabetic())
+        && [start, end].iter().all(|time| time.parse::<u64>().is_ok()))
+}
+
+/// Reads PolyLin's lines; `#` begins a comment. What takes something out says what, and -1 is nothing.
+pub(crate) fn intervals<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
+    while let Some((start, end)) = source.line()? {
+        let line = &source.window()[start..end];
+        if let Some(comment) = line.strip_prefix('#') {
+            if let Some(model) = calls::model_of(comment.trim()) {
+                pairing.name_model(model, source.place(start));
+            }
+            continue;
+        }
+        if line.trim().is_empty() {
+            continue;
+        }
+        let words: Vec<Value> = line.split_whitespace().map(record::plain).collect();
+        let record = match <[Value; 4]>::try_from(words) {
+            Ok([name, value, call, returned]) => {
+                let named = matches!(&name, Value::Text(name) if only_gives(&Function::named(name)));
+                let value = if named && value == Value::Int(-1) { Value::Nil } else { value };
+                let fields = [Field::Function, Field::Value, Field::Call, Field::Return].into_iter();
+                Record::of(fields.zip([name, value, call, returned]).map(|(f, v)| (f, v, start)).collect(), start)
+            }
+            Err(_) => Err(Fault::new(start, "a line must be: operation value start end")),
+        };
+        push(source, record, start, pairing)?;
+    }
+    Ok(())
+}

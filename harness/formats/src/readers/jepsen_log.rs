@@ -1,0 +1,228 @@
+//! Operations in columns, as Jepsen prints them: `4<TAB>:invoke<TAB>:cas<TAB>[2 4]`, with an error
+//! behind where there is one; tabs may have become spaces. In Jepsen's log they stand behind the name
+//! of the logger and a dash or colon, in `history.txt` alone. Other lines of a log are passed over,
+//! but a line of that logger that begins like an operation has to be one, and other lines
+//! that look like operations are counted.
+
+use std::io::Read;
+
+use duress_core::history::syntax::{Fault, Parser, quote};
+use duress_core::history::{Function, Outcome, Value};
+
+use super::op_map::{self, Syntax};
+use crate::error::ReadError;
+use crate::input::source::Source;
+use crate::pairing::processes::Who;
+use crate::pairing::{Entry, Kind, Pairing};
+
+/// The loggers that operations are logged by, newer versions' second.
+pub(crate) const MARKS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+
+/// Where operations stand.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Columns {
+    /// Behind one of [`MARKS`], in lines among others.
+    Marked,
+    /// From the beginning of every line that is not blank.
+    Bare,
+}
+
+pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
+    while let Some((start, end)) = source.line()? {
+        let line = &source.window()[start..end];
+        let found = match columns {
+            Columns::Marked => operation_start(line),
+            Columns::Bare => Some(line.len() - line.trim_start().len()).filter(|from| *from < line.len()),
+        };
+        let Some(from) = found else {
+            if columns == Columns::Marked && looks_like_one(line) {
+                let at = source.place(start).line;
+                pairing.remark("other lines that look like operations, left out", at);
+            }
+            continue;
+        };
+        let (at, end) = (start + from, start + line.len());
+        let text = &source.window()[..end];
+        let entry = match text[at..].starts_with(['{', '#']) {
+            true => op_map::line(&mut Parser::new(text, at), Syntax::Edn)
+                .ok_or_else(|| Fault::new(at, "this is no operation map, and nothing else either")),
+            false => operation(text, at),
+        };
+        match entry {
+            Ok(entry) => {
+                let place = source.place(at);
+                pairing.push(entry, place)?;
+            }
+            Err(fault) => {
+                let rest = source.window().get(fault.at..).unwrap_or_default();
+                let ends_early = fault.message.starts_with("the text ends")
+                    || !rest.contains([' ', '\t'])
+                    || (rest.starts_with(['{', '#']) && !rest.ends_with('}'));
+                if ends_early && source.is_unterminated(start) && pairing.cut_line(source.place(start)) {
+                    break;
+                }
+                return Err(source.locate(fault));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The types, as columns have them.
+const KINDS: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
+
+/// Whether a line has the columns of an operation.
+pub(crate) fn is_bare(line: &[u8]) -> bool {
+    std::str::from_utf8(line).is_ok_and(|line| has_columns(line.trim()))
+}
+
+/// Whether a text logs operations.
+pub(crate) fn is_marked(text: &[u8]) -> bool {
+    MARKS.iter().any(|mark| text.windows(mark.len()).any(|part| part == mark.as_bytes()))
+}
+
+/// Whether a process, a type and a function stand here.
+fn has_columns(text: &str) -> bool {
+    let mut parser = Parser::new(text, 0);
+    let process = matches!(parser.peek(), Ok(Some(_))) && parser.value().is_ok();
+    let kind = process && matches!(parser.peek(), Ok(Some(b':'))) && KINDS.contains(&parser.token());
+    kind && matches!(parser.peek(), Ok(Some(b':')))
+}
+
+/// Where the process stands, if the line logs an operation: after a mark and its dash or colon, one
+/// word and a tab; or a process and a type; or a process as Jepsen names them, and a keyword. Whatever else
+/// the log has there, a type with a keyword behind it tells where its process is; and an operation map stands
+/// for itself.
+pub(crate) fn operation_start(line: &str) -> Option<usize> {
+    let after = MARKS.iter().find_map(|mark| Some(line.find(mark)? + mark.len()))?;
+    let rest = line[after..].trim_start_matches([' ', '\t']);
+    let rest = rest.strip_prefix("- ").or_else(|| rest.strip_prefix(": ")).unwrap_or(rest).trim_start_matches(' ');
+    let at = Some(line.len() - rest.len());
+    let one_word = rest.find('\t').map(|tab| rest[..tab].trim_end_matches(' '));
+    if one_word.is_some_and(|word| !word.is_empty() && !word.contains(' ')) || has_columns(rest) {
+        return at;
+    }
+    let named = |process: &str| {
+        process == ":nemesis" || (!process.is_empty() && process.bytes().all(|byte| byte.is_ascii_digit()))
+    };
+    if rest.split_once([' ', '\t']).is_some_and(|(one, next)| named(one) && next.trim_start().starts_with(':')) {
+        return at;
+    }
+    // Who asked need not be said there.
+    let map = rest.find('{').filter(|_| {
+        let typed =
+            rest.split(":type").nth(1).is_some_and(|kind| KINDS.iter().any(|k| kind.trim_start().starts_with(k)));
+        typed && (rest.contains(":process") || rest.contains(":f "))
+    });
+    map.or_else(|| before_type(rest)).map(|within| line.len() - rest.len() + within)
+}
+
+/// Where the word begins that stands before a type and a function.
+fn before_type(text: &str) -> Option<usize> {
+    let of = |kind: &&str| {
+        let mut places = text.match_indices(*kind);
+        places.find_map(|(place, kind)| {
+            let behind = text[place + kind.len()..].strip_prefix([' ', '\t'])?.trim_start();
+            let before = text[..place].trim_end();
+            let parted = before.len() < place && behind.starts_with(':');
+            match before.chars().next_back().filter(|_| parted)? {
+                ']' => before.rfind('['),
+                '"' => before[..before.len() - 1].rfind('"'),
+                _ => Some(before.rfind([' ', '\t']).map_or(0, |space| space + 1)),
+            }
+        })
+    };
+    KINDS.iter().filter_map(of).min()
+}
+
+/// Whether a line says what an operation says: one of another logger, or one that was broken or escaped on its way.
+pub(crate) fn looks_like_one(line: &str) -> bool {
+    let behind = |separator: &str| line.split_once(separator).is_some_and(|(_, rest)| has_columns(rest));
+    KINDS.iter().any(|kind| line.contains(kind))
+        && (behind(" - ")
+            || behind(": ")
+            || has_columns(line)
+            || ["\t", "\\t", "#011"].iter().any(|tab| has_type(line, tab)))
+}
+
+/// Whether a type stands between two tabs, which are written so.
+fn has_type(text: &str, tab: &str) -> bool {
+    text.split(tab)
+        .skip(1)
+        .zip(text.split(tab).skip(2))
+        .any(|(kind, next)| KINDS.contains(&kind) && next.starts_with(':'))
+}
+
+/// The operation at byte `at`; `text` ends where its line does.
+pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
+    let mut parser = Parser::new(text, at);
+    let who = Who::of(required(&mut parser, "a process")?.0);
+    if matches!(who, Who::Nobody) {
+        return Err(Fault::new(at, "nil is no process"));
+    }
+    let (kind, spot) = required(&mut parser, "a type")?;
+    let kind = match &kind {
+        Value::Keyword(name) => Kind::named(name),
+        _ => None,
+    };
+    let kind = kind.ok_or_else(|| Fault::new(spot, "the type must be :invoke, :ok, :fail or :info"))?;
+    let (function, spot) = required(&mut parser, "a function")?;
+    let Value::Keyword(function) = function else {
+        return Err(Fault::new(spot, format!("{} is no keyword such as :read", quote(&function.to_string()))));
+    };
+    let function = Function::named(&function);
+    let (value, spot) = required(&mut parser, "a value")?;
+    let client = !who.is_nemesis();
+    if client && kind == Kind::Invoke && function == Function::Cas && value.as_sequence().is_none_or(|s| s.len() != 2) {
+        return Err(Fault::new(
+            spot,
+            format!("the value of :cas must be [from to], not {}", quote(&value.to_string())),
+        ));
+    }
+    let rest = parser.rest().trim();
+    // Anything may be an error, but for what lost its line break.
+    if has_type(parser.rest(), "\t") || operation_start(rest).is_some_and(|at| has_columns(&rest[at..])) {
+        return Err(Fault::new(parser.at(), "another operation follows on this line; each needs a line of its own"));
+    }
+    let error = match (kind, parser.peek()) {
+        // Jepsen prints what went wrong as it is, without quotes.
+        (Kind::Complete(Outcome::Fail | Outcome::Info), _) if !rest.is_empty() => {
+            Some(rest.parse().unwrap_or_else(|_| Value::Text(rest.into())))
+        }
+        (_, Ok(None)) => None,
+        _ => {
+            let error = parser.value()?;
+            if client && parser.peek()?.is_some() {
+                return Err(Fault::new(parser.at(), "there is something after the operation's value and error"));
+            }
+            Some(error)
+        }
+    };
+    Ok(Entry {
+        kind,
+        who,
+        function,
+        key: None,
+        value,
+        error,
+        time: None,
+        index: None,
+        client: None,
+        asked: None,
+        node: None,
+        term: None,
+        committed: None,
+        is_final: false,
+    })
+}
+
+/// The next value of the line, and where it begins.
+fn required(parser: &mut Parser<'_>, what: &str) -> Result<(Value, usize), Fault> {
+    match parser.peek()? {
+        None => Err(Fault::new(parser.at(), format!("the line ends where {what} was expected"))),
+        Some(_) => {
+            let at = parser.at();
+            Ok((parser.value()?, at))
+        }
+    }
+}

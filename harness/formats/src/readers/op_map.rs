@@ -1,0 +1,471 @@
+//! Operation maps: `{:process 0, :type :invoke, :f :read, :value nil}` in EDN, with or without a
+//! tag (`#jepsen.history.Op{…}`), or the same in JSON; one after the other or inside one vector or
+//! list. <https://github.com/jepsen-io/history> defines their fields.
+
+use std::io::Read;
+
+use duress_core::history::syntax::{Fault, Parser, quote, unclosed};
+use duress_core::history::{Function, Outcome, Value};
+use smol_str::SmolStr;
+
+use super::porcupine;
+use crate::conventions;
+use crate::error::{Place, ReadError};
+use crate::input::source::Source;
+use crate::pairing::processes::Who;
+use crate::pairing::{Entry, Kind, Pairing};
+use crate::record::{Columns, Field, Record, is_no_error};
+use crate::timestamp::Stamp;
+
+/// The notation of the maps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    Edn,
+    Json,
+    /// JSON with one record per operation.
+    Records,
+}
+
+/// What stands next in the text.
+enum Step {
+    /// An entry, and the names of its unused JSON fields.
+    Entry(Entry, Vec<SmolStr>),
+    Record(Record),
+    /// The bracket around all operations, and what closes it.
+    Open(u8),
+    Close,
+    End,
+}
+
+/// The brackets around all operations, if there are any.
+#[derive(Default)]
+struct Brackets {
+    begun: bool,
+    open: Option<(Place, u8)>,
+    closed: bool,
+}
+
+/// `columns` says which field of a record is which; operation maps have names of their own, but for the time.
+pub(crate) fn read<R: Read>(
+    source: &mut Source<R>,
+    syntax: Syntax,
+    columns: &Columns,
+    pairing: &mut Pairing,
+) -> Result<(), ReadError> {
+    let mut brackets = Brackets::default();
+    loop {
+        let mut parser = Parser::new(source.window(), source.taken());
+        let next = step(&mut parser, syntax, columns, &brackets);
+        let stopped = parser.at();
+        let (step, at) = match next {
+            Ok(next) => next,
+            Err(fault) => {
+                if source.retry(stopped)? {
+                    continue;
+                }
+                let rest = source.window()[source.taken()..].trim_start_matches([' ', '\t', '\r', '\n', ',']);
+                let start = source.window().len() - rest.len();
+                let is_cut = stopped >= source.window().len() && !brackets.closed && source.is_unterminated(start);
+                if is_cut && pairing.cut_line(source.place(start)) {
+                    return Ok(());
+                }
+                return Err(source.locate(fault));
+            }
+        };
+        if matches!(step, Step::End) {
+            if source.retry(stopped)? {
+                continue;
+            }
+            return match brackets.open {
+                Some((place, close)) if !brackets.closed => {
+                    let open = if close == b']' { '[' } else { '(' };
+                    Err(place.error(format!("the text ends before this {open:?} is closed")))
+                }
+                _ => Ok(()),
+            };
+        }
+        let place = source.place(at);
+        source.take(stopped);
+        match step {
+            Step::Entry(entry, unused) => {
+                pairing.unused(&unused, &entry, place);
+                pairing.push(entry, place)?;
+            }
+            Step::Record(record) => pairing.record(record, place)?,
+            Step::Open(close) => brackets.open = Some((place, close)),
+            Step::Close => brackets.closed = true,
+            Step::End => {}
+        }
+        brackets.begun = true;
+    }
+}
+
+/// What stands next, and where it begins.
+fn step(
+    parser: &mut Parser<'_>,
+    syntax: Syntax,
+    columns: &Columns,
+    brackets: &Brackets,
+) -> Result<(Step, usize), Fault> {
+    let next = match syntax {
+        Syntax::Edn => parser.peek()?,
+        Syntax::Json | Syntax::Records => parser.json_peek(),
+    };
+    let at = parser.at();
+    let Some(next) = next else { return Ok((Step::End, at)) };
+    let step = match next {
+        _ if brackets.closed => return Err(Fault::new(at, "there is something after the end of the history")),
+        b'{' if syntax == Syntax::Records => Step::Record(record(parser, columns)?),
+        b'{' => operation(parser, syntax, columns)?,
+        b'[' if syntax != Syntax::Records && (brackets.begun || is_vector(parser.rest())) => {
+            Step::Entry(vector(parser, syntax)?, Vec::new())
+        }
+        b'#' if syntax == Syntax::Edn => {
+            parser.tag()?;
+            match parser.peek()? {
+                Some(b'{') => operation(parser, syntax, columns)?,
+                _ => return Err(Fault::new(at, "a tag must be followed by an operation map here")),
+            }
+        }
+        b'[' | b'(' if !brackets.begun && (next == b'[' || syntax == Syntax::Edn) => {
+            parser.advance();
+            Step::Open(if next == b'[' { b']' } else { b')' })
+        }
+        close if brackets.open.is_some_and(|(_, expected)| expected == close) => {
+            parser.advance();
+            Step::Close
+        }
+        _ => {
+            let expected = match syntax {
+                Syntax::Edn => "{:process 0, …}",
+                Syntax::Json => "{\"process\": 0, …}",
+                Syntax::Records => "{\"process\": 0, \"call\": 1, \"return\": 2, …}",
+            };
+            let found = quote(parser.rest().lines().next().unwrap_or_default());
+            return Err(Fault::new(at, format!("an operation map such as {expected} was expected, not {found}")));
+        }
+    };
+    Ok((step, at))
+}
+
+/// The entry that a text is, if it is one and nothing else.
+pub(crate) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
+    line_and_unused(parser, syntax).map(|(entry, _)| entry)
+}
+
+/// [`line()`], with the names of the fields that have no meaning.
+pub(crate) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option<(Entry, Vec<SmolStr>)> {
+    let brackets = Brackets { begun: true, ..Brackets::default() };
+    let Ok((Step::Entry(entry, unused), _)) = step(parser, syntax, &Columns::default(), &brackets) else { return None };
+    let rest = if syntax == Syntax::Edn { parser.peek().ok()? } else { parser.json_peek() };
+    rest.is_none().then_some((entry, unused))
+}
+
+/// The fields that mean something to us.
+#[derive(Default)]
+pub(crate) struct Fields {
+    kind: Option<Kind>,
+    function: Option<Function>,
+    who: Option<Who>,
+    value: Option<Value>,
+    key: Option<Value>,
+    error: Option<Value>,
+    /// What was thrown, by its class.
+    exception: Option<Value>,
+    time: Option<Stamp>,
+    /// A time that goes by another name.
+    other_time: Option<Stamp>,
+    /// A field that is called as people call results: its name, its place, and whether it is a number.
+    other_value: Option<(SmolStr, usize, bool)>,
+    index: Option<i64>,
+    committed: Option<i64>,
+    is_final: bool,
+    /// The names of fields that have a value and no meaning.
+    unused: Vec<SmolStr>,
+}
+
+/// Sets a field that may be given once.
+fn once<T>(field: &mut Option<T>, value: T, name: &str, at: usize) -> Result<(), Fault> {
+    match field.replace(value) {
+        None => Ok(()),
+        Some(_) => Err(Fault::new(at, format!("the operation has :{name} twice"))),
+    }
+}
+
+fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<Step, Fault> {
+    let start = parser.at();
+    parser.advance();
+    let mut fields = Fields::default();
+    match syntax {
+        Syntax::Edn => edn_fields(parser, start, columns, &mut fields)?,
+        Syntax::Json | Syntax::Records => {
+            parser.json_fields(start, |parser, name, at| json_field(&mut fields, columns.name(name), at, parser))?
+        }
+    }
+    let missing = |name: &str| Fault::new(start, format!("the operation has no :{name}"));
+    // A read of nil may tell nothing, so this one would go unjudged.
+    if let Some((name, at, is_number)) = &fields.other_value
+        && fields.kind == Some(Kind::Complete(Outcome::Ok))
+        && fields.function.as_ref().is_some_and(Function::reads)
+        && fields.value.as_ref().is_none_or(|value| value.is_nil() && *is_number)
+    {
+        let advice = "rename it to \"value\" if it is what was read, or else remove it";
+        return Err(Fault::new(*at, format!("this read has no value, but a field {}: {advice}", quote(name))));
+    }
+    let value = fields.value.unwrap_or_default();
+    // elle's own histories often leave the function of transactions out.
+    let function = fields.function.or_else(|| is_transaction(&value).then_some(Function::Txn));
+    let entry = Entry {
+        kind: fields.kind.ok_or_else(|| missing("type"))?,
+        who: fields.who.unwrap_or(Who::Nobody),
+        function: function.ok_or_else(|| missing("f"))?,
+        key: fields.key,
+        value,
+        error: fields.error.filter(|error| !is_no_error(error)).or(fields.exception),
+        time: fields.time.or(fields.other_time),
+        index: fields.index,
+        client: None,
+        asked: None,
+        node: None,
+        term: None,
+        committed: fields.committed,
+        is_final: fields.is_final,
+    };
+    Ok(Step::Entry(entry, fields.unused))
+}
+
+/// Whether the bracket that a text begins with is that of one operation, as Knossos writes them:
+/// `[0 :invoke :read nil]`.
+fn is_vector(text: &str) -> bool {
+    let inner = text[1..].trim_start();
+    !inner.starts_with(['{', '[', '(', '#', ']', ';'])
+}
+
+/// An operation as a vector: process, type, function, value, and perhaps an error.
+fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, Fault> {
+    let start = parser.at();
+    let whole = if syntax == Syntax::Edn { parser.value()? } else { parser.json_value()? };
+    let parts = whole.as_sequence().unwrap_or_default();
+    let (process, kind, function, value, error) = match parts {
+        [process, kind, function] => (process, kind, function, Value::Nil, None),
+        [process, kind, function, value] => (process, kind, function, value.clone(), None),
+        [process, kind, function, value, error] => (process, kind, function, value.clone(), Some(error.clone())),
+        _ => return Err(Fault::new(start, "an operation as a vector must be [process type f value]")),
+    };
+    let kind = match kind {
+        Value::Keyword(name) => Kind::named(name),
+        Value::Text(name) if syntax == Syntax::Json => Kind::named(name),
+        _ => None,
+    };
+    let kind = kind.ok_or_else(|| {
+        Fault::new(start, "an operation as a vector must be [process type f value], of type invoke, ok, fail or info")
+    })?;
+    let function = match function {
+        Value::Keyword(name) => Function::named(name),
+        other => function_of(other.clone()),
+    };
+    Ok(Entry {
+        kind,
+        who: Who::of(process.clone()),
+        function,
+        key: None,
+        value,
+        error: error.filter(|error| !error.is_nil()),
+        time: None,
+        index: None,
+        client: None,
+        asked: None,
+        node: None,
+        term: None,
+        committed: None,
+        is_final: false,
+    })
+}
+
+/// An operation from call to return, in one map.
+fn record(parser: &mut Parser<'_>, columns: &Columns) -> Result<Record, Fault> {
+    let start = parser.at();
+    parser.advance();
+    let (mut fields, mut unused) = (Vec::new(), Vec::new());
+    parser.json_fields(start, |parser, name, _| {
+        let spot = parser.at();
+        let field = columns.field(Some(name), usize::MAX - 1);
+        let exact = matches!(field, Some(Field::Call | Field::Return)).then(|| parser.exact_decimal()).flatten();
+        let value = exact.map_or_else(|| parser.json_value(), Ok)?;
+        match field {
+            Some(field) => fields.push((field, value, spot)),
+            None => unused.push((name.into(), value, spot)),
+        }
+        Ok(())
+    })?;
+    porcupine::flatten(&mut fields, &mut unused)?;
+    Record::with_unused(fields, unused, columns, start)
+}
+
+/// Whether a value is a list of micro-operations such as `[:r 1 nil]`.
+fn is_transaction(value: &Value) -> bool {
+    value.as_sequence().is_some_and(|items| {
+        !items.is_empty()
+            && items.iter().all(|item| matches!(item.as_sequence(), Some([Value::Keyword(_) | Value::Text(_), ..])))
+    })
+}
+
+fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: &mut Fields) -> Result<(), Fault> {
+    loop {
+        match parser.peek()? {
+            Some(b'}') => break,
+            None => return Err(unclosed(start, b'{')),
+            Some(_) => {}
+        }
+        let at = parser.at();
+        let Some(name) = parser.keyword()? else {
+            // A key that can't be one of ours.
+            parser.value()?;
+            parser.value()?;
+            continue;
+        };
+        if parser.peek()? == Some(b'}') {
+            return Err(Fault::new(at, format!(":{} has no value", quote(name))));
+        }
+        edn_field(fields, columns.name(name), at, parser)?;
+    }
+    parser.advance();
+    Ok(())
+}
+
+/// A field of an EDN map, when the parser stands before its value.
+fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
+    match name {
+        "type" => {
+            let spot = parser.at();
+            let kind = match parser.keyword()? {
+                Some(keyword) => Kind::named(keyword),
+                None => None,
+            };
+            let kind = kind.ok_or_else(|| Fault::new(spot, ":type must be :invoke, :ok, :fail or :info"))?;
+            once(&mut fields.kind, kind, name, at)
+        }
+        "f" => {
+            let function = match parser.keyword()? {
+                Some(keyword) => Function::named(keyword),
+                None => function_of(parser.value()?),
+            };
+            once(&mut fields.function, function, name, at)
+        }
+        _ => {
+            let spot = parser.at();
+            let value = exact_time(name, parser).map_or_else(|| parser.value(), Ok)?;
+            fields.set(name, at, value, spot)
+        }
+    }
+}
+
+/// A field of a JSON map, when the parser stands before its value.
+fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
+    let spot = parser.at();
+    let value = exact_time(name, parser).map_or_else(|| parser.json_value(), Ok)?;
+    match (name, value) {
+        ("type", Value::Text(kind)) => match Kind::named(&kind) {
+            Some(kind) => once(&mut fields.kind, kind, name, at),
+            None => Err(Fault::new(spot, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
+        },
+        ("type", _) => Err(Fault::new(spot, "the type must be \"invoke\", \"ok\", \"fail\" or \"info\"")),
+        ("f", Value::Nil) => Ok(()),
+        ("f", function) => once(&mut fields.function, function_of(function), name, at),
+        (name, value) => {
+            let is_unused = !value.is_nil() && !Fields::NAMES.contains(&name) && !conventions::is_statement(name);
+            if is_unused && !(Field::Time.may_be_called(name) && Stamp::of(&value).is_some()) {
+                fields.unused.push(name.into());
+            }
+            fields.set(name, at, value, spot)
+        }
+    }
+}
+
+/// The value of a field that holds a decimal time, with all its digits.
+fn exact_time(name: &str, parser: &mut Parser<'_>) -> Option<Value> {
+    let is_time = name == "time" || (!Fields::NAMES.contains(&name) && Field::Time.may_be_called(name));
+    is_time.then(|| parser.exact_decimal()).flatten()
+}
+
+impl Fields {
+    /// The names that [`Fields::set`] reads.
+    const NAMES: [&str; 10] =
+        ["process", "value", "time", "index", "key", "error", "exception", "final?", "commit-ts", "commit_ts"];
+
+    /// Sets the field whose name stands at byte `at` and whose value stands at byte `spot`; others
+    /// mean nothing.
+    fn set(&mut self, name: &str, at: usize, value: Value, spot: usize) -> Result<(), Fault> {
+        match name {
+            "process" if value == Value::Nil => Ok(()),
+            "process" => once(&mut self.who, Who::of(value), name, at),
+            "final?" => {
+                self.is_final = value == Value::Bool(true);
+                Ok(())
+            }
+            "value" => once(&mut self.value, value, name, at),
+            "key" => once(&mut self.key, value, name, at),
+            "error" => match value {
+                Value::Nil => Ok(()),
+                error => once(&mut self.error, error, name, at),
+            },
+            "exception" => match value {
+                Value::Nil => Ok(()),
+                thrown => once(&mut self.exception, class(thrown), name, at),
+            },
+            "time" => match (&value, Stamp::of(&value)) {
+                (Value::Nil, _) => Ok(()),
+                (_, Some(time)) => once(&mut self.time, time, name, at),
+                (Value::Number(_), None) => Err(Fault::new(spot, ":time is out of range")),
+                (other, None) => Err(Fault::new(
+                    spot,
+                    format!(":time must be a number or an ISO 8601 time, not {}", quote(&other.to_string())),
+                )),
+            },
+            "commit-ts" | "commit_ts" => match whole(value, name, spot)? {
+                Some(time) => once(&mut self.committed, time, name, at),
+                None => Ok(()),
+            },
+            "index" => match whole(value, name, spot)? {
+                Some(index) => once(&mut self.index, index, name, at),
+                None => Ok(()),
+            },
+            _ => {
+                // Something else may go by such a name, too.
+                let time = Stamp::of(&value).filter(|_| Field::Time.may_be_called(name));
+                self.other_time = self.other_time.or(time);
+                if !value.is_nil() && (Field::Result.may_be_called(name) || matches!(name, "val" | "v" | "Value")) {
+                    self.other_value = Some((name.into(), at, matches!(value, Value::Int(_))));
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// The class of an exception as Clojure's `Throwable->map` gives it: that of the first of its `:via`.
+/// The rest, with its stack trace, is not kept.
+fn class(thrown: Value) -> Value {
+    let via = thrown.get("via").and_then(Value::as_sequence).and_then(<[Value]>::first);
+    match via.and_then(|via| via.get("type")) {
+        Some(class) => class.clone(),
+        None => thrown,
+    }
+}
+
+/// A name that is no keyword still names a function: `nil`, `"read"`, `read`.
+fn function_of(value: Value) -> Function {
+    match value {
+        Value::Text(name) | Value::Symbol(name) => Function::named(&name),
+        other => Function::Other(SmolStr::from(other.to_string())),
+    }
+}
+
+/// A whole number, or `nil`.
+fn whole(value: Value, name: &str, spot: usize) -> Result<Option<i64>, Fault> {
+    match value {
+        Value::Nil => Ok(None),
+        Value::Int(number) => Ok(Some(number)),
+        other => Err(Fault::new(spot, format!(":{name} must be a whole number, not {}", quote(&other.to_string())))),
+    }
+}

@@ -1,0 +1,319 @@
+//! Histories with one record per operation, which says when it was called and when it returned: what
+//! people write who test objects and services of their own. Their order is that of their times.
+//!
+//! Which field is which is told by its name, or by the user ([`Columns`]). This is the part that JSON,
+//! CSV and intervals share: it knows no notation.
+
+use duress_core::history::conventions::only_gives;
+use duress_core::history::syntax::{Fault, number, quote};
+use duress_core::history::{Function, Outcome, Value};
+use smol_str::SmolStr;
+
+use crate::timestamp::Stamp;
+
+/// What a field of a record can mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Field {
+    /// Who asked.
+    Process,
+    /// What the operation does.
+    Function,
+    /// Of which key.
+    Key,
+    /// With what; of what only gives something back, without a field for that, what came back.
+    Value,
+    /// What came back.
+    Result,
+    /// When it was called.
+    Call,
+    /// When it returned; nothing if nobody knows.
+    Return,
+    /// `ok`, `fail` or `info`; or true and false.
+    Type,
+    /// Why it did not succeed.
+    Error,
+    /// When an entry happened, where call and return have entries of their own.
+    Time,
+}
+
+impl Field {
+    /// Every field, with the name that users give it and the names by which it is recognized.
+    const ALL: [(Field, &'static [&'static str]); 10] = [
+        (Field::Process, &["process", "client", "clientid", "thread", "threadid", "worker", "pid", "proc", "session"]),
+        (
+            Field::Function,
+            &["f", "op", "operation", "function", "method", "action", "name", "optype", "cmd", "command"],
+        ),
+        (Field::Key, &["key", "k", "register", "object"]),
+        (Field::Value, &["value", "input", "arg", "args", "argument", "val", "v", "in", "data", "payload"]),
+        (Field::Result, &["result", "output", "out", "ret", "returned", "response"]),
+        (Field::Call, &["call", "start", "begin", "invoke", "invoked", "calltime", "starttime", "started", "startns"]),
+        (
+            Field::Return,
+            &["return", "end", "finish", "complete", "completed", "returntime", "endtime", "ended", "endns", "stop"],
+        ),
+        (Field::Type, &["type", "outcome", "status", "ok", "success", "succeeded"]),
+        (Field::Error, &["error", "err", "exception", "errormessage", "errormsg", "errmsg", "errortext"]),
+        (Field::Time, &["time", "timestamp", "ts", "t", "at", "timens", "timeus", "timems", "starttime"]),
+    ];
+
+    /// The field that a name means, whatever its case and its separators.
+    pub fn named(name: &str) -> Option<Field> {
+        let exact = Field::ALL.into_iter().map(|(field, _)| field).find(|field| field.may_be_called(name));
+        exact.or_else(|| {
+            // `completed_at`, `start_ms`, `End Time (s)`, `worker_id`
+            let name = normalized(name);
+            let has_stem = |field: Field, suffixes: &[&str]| {
+                suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|stem| field.may_be_called(stem))
+            };
+            let times = ["at", "time", "times", "timestamp", "ts", "s", "ms", "us", "ns", "timems", "timeus", "timens"];
+            let time = [Field::Call, Field::Return].into_iter().find(|field| has_stem(*field, &times));
+            time.or_else(|| match name.as_str() {
+                "calledat" => Some(Field::Call),
+                "returnedat" | "finishedat" | "finished" => Some(Field::Return),
+                _ => has_stem(Field::Process, &["id"]).then_some(Field::Process),
+            })
+        })
+    }
+
+    /// The field that an unknown name hints at, among those that change a verdict if they are left out.
+    fn resembled_by(name: &str) -> Option<Field> {
+        let name = normalized(name);
+        let hints: [(Field, &[&str]); 3] = [
+            (Field::Error, &["error", "exception", "failure", "timedout"]),
+            (Field::Type, &["status", "outcome", "success", "failed"]),
+            (Field::Key, &["key"]),
+        ];
+        hints.into_iter().find(|(_, parts)| parts.iter().any(|part| name.contains(part))).map(|(field, _)| field)
+    }
+
+    /// Whether people have this name for it.
+    pub(crate) fn may_be_called(self, name: &str) -> bool {
+        let plain = || name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase);
+        let names = Field::ALL.into_iter().filter(|(field, _)| *field == self).flat_map(|(_, names)| names);
+        names.into_iter().any(|known| plain().eq(known.chars()))
+    }
+
+    /// The names that users give to fields.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        Field::ALL.into_iter().map(|(_, names)| names[0])
+    }
+
+    fn name(self) -> &'static str {
+        Field::ALL.into_iter().find(|(field, _)| *field == self).map_or("field", |(_, names)| names[0])
+    }
+}
+
+/// A name in lower case, without separators.
+fn normalized(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Which field means what where names don't tell: the name of a field, or the number of a column, from
+/// one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Columns(pub Vec<(Field, String)>);
+
+impl Columns {
+    /// Whether they say anything of records with both ends of an operation.
+    pub(crate) fn are_of_records(&self) -> bool {
+        self.0.iter().any(|(field, _)| *field != Field::Time)
+    }
+
+    /// The field of an operation map that a name stands for.
+    pub(crate) fn name<'n>(&self, name: &'n str) -> &'n str {
+        match self.0.iter().find(|(field, _)| *field == Field::Time) {
+            Some((_, time)) if time == name => "time",
+            // Another one has it.
+            Some(_) if name == "time" => "",
+            _ => name,
+        }
+    }
+
+    /// What is wrong if some column is none of these, which the first line has.
+    pub(crate) fn missing(&self, cells: &[&str]) -> Option<String> {
+        let there = |column: &str| {
+            column.is_empty()
+                || cells.contains(&column)
+                || column.parse().is_ok_and(|place| (1..=cells.len()).contains(&place))
+        };
+        let (_, missing) = self.0.iter().find(|(_, column)| !there(column))?;
+        Some(format!("there is no column {missing:?}, which --map names; there are {}", cells.join(", ")))
+    }
+
+    /// What the field of a name, or the column at a place from zero, means.
+    pub(crate) fn field(&self, name: Option<&str>, place: usize) -> Option<Field> {
+        let is = |column: &str| match column.parse::<usize>() {
+            // Another column may hold that number.
+            Ok(number) if number > 0 && place < usize::MAX - 1 => number == place + 1,
+            _ => name == Some(column) && !column.is_empty(),
+        };
+        let told = self.0.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
+        // What is said of a field holds; another that looks like it is none then.
+        told.or_else(|| name.and_then(Field::named).filter(|field| !self.0.iter().any(|(known, _)| known == field)))
+    }
+}
+
+/// Whether names of fields say when operations were called and when they returned.
+pub(crate) fn has_times<'n>(names: impl Iterator<Item = &'n str>) -> bool {
+    let fields: Vec<Field> = names.filter_map(Field::named).collect();
+    [Field::Call, Field::Return, Field::Function].iter().all(|field| fields.contains(field))
+}
+
+/// One operation, from call to return.
+#[derive(Debug)]
+pub(crate) struct Record {
+    pub(crate) process: Value,
+    pub(crate) function: Function,
+    pub(crate) key: Option<Value>,
+    pub(crate) value: Value,
+    pub(crate) result: Value,
+    pub(crate) outcome: Outcome,
+    pub(crate) error: Option<Value>,
+    pub(crate) call: Stamp,
+    pub(crate) returned: Option<Stamp>,
+    /// The fields that have a value and no meaning.
+    pub(crate) unused: Vec<Unused>,
+}
+
+/// A field without a meaning: its name, its value and its byte offset.
+pub(crate) type Unused = (SmolStr, Value, usize);
+
+impl Record {
+    /// Like [`Record::of`], and notes the unused fields. An unused field that looks like the error, outcome or key is
+    /// refused, unless the record has that field or `columns` decides it.
+    pub(crate) fn with_unused(
+        fields: Vec<(Field, Value, usize)>,
+        mut unused: Vec<Unused>,
+        columns: &Columns,
+        at: usize,
+    ) -> Result<Record, Fault> {
+        unused.retain(|(_, value, _)| !value.is_nil());
+        let is_known = |field: Field| {
+            fields.iter().any(|(known, ..)| *known == field || (field, *known) == (Field::Error, Field::Type))
+                || columns.0.iter().any(|(known, _)| *known == field)
+        };
+        for (name, _, spot) in &unused {
+            if let Some(field) = Field::resembled_by(name).filter(|field| !is_known(*field)) {
+                let (name, field) = (quote(name), field.name());
+                let message = format!(
+                    "the column {name} may hold the operation's {field}: pass --map {field}={name} if it does, or \
+                     --map {field}= to leave it out"
+                );
+                return Err(Fault::new(*spot, message));
+            }
+        }
+        Ok(Record { unused, ..Record::of(fields, at)? })
+    }
+
+    /// The operation that fields say, each with its place in the text; the record begins at `at`.
+    pub(crate) fn of(fields: Vec<(Field, Value, usize)>, at: usize) -> Result<Record, Fault> {
+        let take = |field: Field| fields.iter().find(|(of, ..)| *of == field).map(|(_, value, spot)| (value, *spot));
+        for (place, (field, value, spot)) in fields.iter().enumerate() {
+            // Any of several errors is one, and single times say nothing here.
+            let other = fields[..place].iter().find(|(of, said, _)| of == field && said != value);
+            if let Some((_, said, _)) = other.filter(|_| !matches!(field, Field::Error | Field::Time)) {
+                let name = field.name();
+                let words =
+                    format!("two fields say the {name}: {said} and {value}; --map {name}=… names the right one");
+                return Err(Fault::new(*spot, words));
+            }
+        }
+        let error = fields.iter().find(|(of, value, _)| *of == Field::Error && !is_no_error(value));
+        let error = error.map(|(_, value, _)| value.clone());
+        let given = |field: Field| take(field).filter(|(value, _)| !value.is_nil()).map(|(value, _)| value.clone());
+        let missing = |what: &str| {
+            Fault::new(
+                at,
+                format!("this record doesn't say {what}; --map says which field does, as in --map f=2,call=5"),
+            )
+        };
+        let function = match given(Field::Function) {
+            Some(Value::Text(name) | Value::Keyword(name) | Value::Symbol(name)) => Function::named(&name),
+            Some(other) => Function::named(&other.to_string()),
+            None => return Err(missing("what was done (f)")),
+        };
+        let time = |field: Field| match take(field) {
+            Some((Value::Nil, _)) | None => Ok(None),
+            Some((value, spot)) => match Stamp::of(value) {
+                Some(time) => Ok(Some(time)),
+                None => Err(Fault::new(spot, format!("{value} is no time: a number or an ISO 8601 time is needed"))),
+            },
+        };
+        let call = time(Field::Call)?.ok_or_else(|| missing("when it was called (call)"))?;
+        let returned = time(Field::Return)?;
+        if let Some(returned) = returned.filter(|returned| returned.is_before(call)) {
+            return Err(Fault::new(at, format!("it returned at {returned}, before it was called at {call}")));
+        }
+        let outcome = match take(Field::Type) {
+            // Who says what went wrong says that nobody knows whether it happened.
+            None | Some((Value::Nil, _)) if error.is_some() => Outcome::Info,
+            None | Some((Value::Nil, _)) => Outcome::Ok,
+            Some((Value::Bool(done), _)) => {
+                if *done {
+                    Outcome::Ok
+                } else {
+                    Outcome::Fail
+                }
+            }
+            Some((value, spot)) => match value.to_string().trim_matches(['"', ':']).to_lowercase().as_str() {
+                "ok" | "success" | "true" => Outcome::Ok,
+                "fail" | "failed" | "false" => Outcome::Fail,
+                "info" | "unknown" | "timeout" | "indeterminate" => Outcome::Info,
+                other => {
+                    return Err(Fault::new(spot, format!("{other} is no outcome: ok, fail and info are")));
+                }
+            },
+        };
+        let outcome = if returned.is_none() && outcome == Outcome::Ok { Outcome::Info } else { outcome };
+        let value = given(Field::Value).unwrap_or_default();
+        let (value, result) = match take(Field::Result) {
+            Some((result, _)) => (value, result.clone()),
+            None if only_gives(&function) => (Value::Nil, value),
+            None => (value.clone(), value),
+        };
+        Ok(Record {
+            process: given(Field::Process).unwrap_or_default(),
+            function,
+            key: given(Field::Key),
+            value,
+            result,
+            outcome,
+            error,
+            call,
+            returned,
+            unused: Vec::new(),
+        })
+    }
+}
+
+/// A value from plain text, which has no types: a number, `true`, `nil`, a collection of EDN; anything else is a
+/// text, and nothing is nil.
+///
+/// Only what numbers are usually printed as is one, so that different texts stay different: `12e45678`, `1.10` and
+/// `0x1f` are names. `1.0` is 1, for tables write whole numbers so in columns with gaps.
+pub(crate) fn plain(text: &str) -> Value {
+    let text = text.trim();
+    match text {
+        "" | "nil" | "null" | "NULL" | "None" => Value::Nil,
+        "true" | "True" => Value::Bool(true),
+        "false" | "False" => Value::Bool(false),
+        _ if text.starts_with(['[', '{', '(', '#', ':', '"']) => {
+            text.parse().unwrap_or_else(|_| Value::Text(text.into()))
+        }
+        _ => match number(text.strip_suffix(".0").unwrap_or(text)) {
+            Some(Value::Int(whole)) => Value::Int(whole),
+            Some(Value::Number(number)) if number == text => Value::Number(number),
+            _ => Value::Text(text.into()),
+        },
+    }
+}
+
+/// Whether an error says that there was none.
+pub(crate) fn is_no_error(error: &Value) -> bool {
+    match error {
+        Value::Nil | Value::Bool(false) => true,
+        Value::Text(text) => text.trim().is_empty(),
+        _ => false,
+    }
+}

@@ -1,0 +1,158 @@
+//! Binary histories of transactions, as the text that Plume has for the same: DBCop's `history.bincode`, and
+//! the log that each client of Cobra's writes.
+
+use std::fmt::Write as _;
+use std::io::{self, Read};
+
+/// How many bytes tell what a file is.
+pub(crate) const MAGIC: usize = 10;
+
+/// A binary format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Binary {
+    DbCop,
+    /// One client's log, which becomes the session of this number.
+    Cobra {
+        session: usize,
+    },
+}
+
+/// What a file is by its first bytes. Neither format has a mark of its own, but no text begins like this.
+pub(crate) fn recognize(magic: &[u8]) -> Option<Binary> {
+    let (first, rest) = magic.split_first_chunk::<8>()?;
+    let number = u64::from_le_bytes(*first);
+    match (first[0], rest) {
+        // The number of a transaction, and what it does first.
+        (b'S', [last, b'R' | b'W' | b'C' | b'A']) if !first[1..].iter().chain([last]).all(u8::is_ascii_graphic) => {
+            Some(Binary::Cobra { session: 0 })
+        }
+        // The number of the history, and how many nodes there were.
+        _ if number < 1 << 32 => Some(Binary::DbCop),
+        _ => None,
+    }
+}
+
+/// The history as text; it may be `limit` bytes long.
+pub(crate) fn text(from: impl Read, binary: Binary, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    from.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
+        return Err(io::Error::other(format!("the history is longer than {limit} bytes")));
+    }
+    let mut reader = Bytes { all: &bytes, at: 0 };
+    let (text, name) = match binary {
+        Binary::DbCop => (reader.dbcop(), "DBCop's history"),
+        Binary::Cobra { session } => (reader.cobra(session), "a log of Cobra's"),
+    };
+    let broken = |why: String| format!("byte {}: this begins like {name}, but {why}", reader.at);
+    text.map(String::into_bytes).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, broken(why)))
+}
+
+struct Bytes<'b> {
+    all: &'b [u8],
+    at: usize,
+}
+
+impl Bytes<'_> {
+    fn take<const N: usize>(&mut self) -> Result<[u8; N], String> {
+        let found = self.all[self.at..].first_chunk::<N>().ok_or("it ends early")?;
+        self.at += N;
+        Ok(*found)
+    }
+
+    fn little(&mut self) -> Result<u64, String> {
+        self.take().map(u64::from_le_bytes)
+    }
+
+    fn big(&mut self) -> Result<i64, String> {
+        self.take().map(i64::from_be_bytes)
+    }
+
+    fn flag(&mut self) -> Result<bool, String> {
+        match self.take()? {
+            [0] => Ok(false),
+            [1] => Ok(true),
+            [other] => Err(format!("{other} is neither true nor false")),
+        }
+    }
+
+    fn dbcop(&mut self) -> Result<String, String> {
+        // Its number, and how many nodes, variables, transactions and events there are.
+        for _ in 0..5 {
+            self.little()?;
+        }
+        // What it is, and when it began and ended.
+        for _ in 0..3 {
+            let length = usize::try_from(self.little()?).unwrap_or(usize::MAX);
+            self.at = self.at.checked_add(length).filter(|at| *at <= self.all.len()).ok_or("it ends early")?;
+        }
+        let mut text = String::new();
+        let mut number = 0u64;
+        for session in 0..self.little()? {
+            for _ in 0..self.little()? {
+                let from = text.len();
+                let mut events = Vec::new();
+                for _ in 0..self.little()? {
+                    events.push((self.flag()?, self.little()?, self.little()?, self.flag()?));
+                }
+                let committed = self.flag()?;
+                for (writes, key, value, done) in events {
+                    let kind = if writes { 'w' } else { 'r' };
+                    match committed && done {
+                        true => writeln!(text, "{kind}({key},{value},{session},{number})"),
+                        // What it didn't read tells nothing.
+                        false if writes => writeln!(text, "w({key},{value},{session},-1)"),
+                        false => Ok(()),
+                    }
+                    .map_err(|e| e.to_string())?;
+                }
+                number += u64::from(text.len() > from);
+            }
+        }
+        if self.at < self.all.len() {
+            return Err("there is something behind its end".into());
+        }
+        Ok(text)
+    }
+
+    fn cobra(&mut self, session: usize) -> Result<String, String> {
+        /// What stands for the state before the first write.
+        const INITIAL: [i64; 2] = [0xbebe_ebee, 0xdead_beef];
+        let mut text = String::new();
+        // What the transaction at hand did.
+        let mut steps: Vec<(char, i64, i64)> = Vec::new();
+        let mut open = None;
+        let mut number = 0u64;
+        let mut put = |steps: &mut Vec<(char, i64, i64)>, name: &str| {
+            for (kind, key, write) in steps.drain(..).filter(|(kind, ..)| *kind == 'w' || name != "-1") {
+                let _ = writeln!(text, "{kind}({key},{write},{session},{name})");
+            }
+        };
+        while self.at < self.all.len() {
+            match (self.take::<1>()?[0], open) {
+                (b'S', None) => open = Some(self.big()?),
+                (end @ (b'C' | b'A'), Some(begun)) => {
+                    if self.big()? != begun {
+                        return Err("a transaction ends that didn't begin".into());
+                    }
+                    let name = if end == b'C' { number.to_string() } else { "-1".into() };
+                    put(&mut steps, &name);
+                    number += 1;
+                    open = None;
+                }
+                (b'W', Some(_)) => {
+                    let (write, key, _) = (self.big()?, self.big()?, self.big()?);
+                    steps.push(('w', key, write));
+                }
+                (b'R', Some(_)) => {
+                    let (_, write, key, _) = (self.big()?, self.big()?, self.big()?, self.big()?);
+                    steps.push(('r', key, if INITIAL.contains(&write) { 0 } else { write }));
+                }
+                (other, _) => return Err(format!("{:?} can't stand here", char::from(other))),
+            }
+        }
+        // Nobody knows how the last one ended.
+        put(&mut steps, "?");
+        Ok(text)
+    }
+}

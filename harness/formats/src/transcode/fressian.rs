@@ -1,0 +1,260 @@
+//! Fressian, the binary notation of Clojure's values, as far as Jepsen's store has it.
+//! <https://github.com/Datomic/fressian/wiki> defines it.
+
+use duress_core::history::Value;
+use duress_core::history::syntax::MAX_DEPTH;
+use smol_str::SmolStr;
+
+/// A reader of values that follow each other and share what they cache.
+pub(super) struct Fressian<'b> {
+    bytes: &'b [u8],
+    /// Values that may come again by their number, each with its length as text.
+    values: Vec<(Value, usize)>,
+    /// How much text may still come of values that come again.
+    left: usize,
+    /// Kinds of structs: their tag and how many parts they have.
+    structs: Vec<(SmolStr, usize)>,
+    depth: usize,
+}
+
+/// Values that come again may make the text so many times as long as the bytes, and this much longer.
+const MAX_RATIO: usize = 200;
+const ALWAYS: usize = 64 << 20;
+
+impl<'b> Fressian<'b> {
+    pub(super) fn new(bytes: &'b [u8]) -> Fressian<'b> {
+        let left = bytes.len().saturating_mul(MAX_RATIO).saturating_add(ALWAYS);
+        Fressian { bytes, values: Vec::new(), left, structs: Vec::new(), depth: 0 }
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    fn take(&mut self, length: usize) -> Result<&'b [u8], String> {
+        let (first, rest) = self.bytes.split_at_checked(length).ok_or("a value ends early")?;
+        self.bytes = rest;
+        Ok(first)
+    }
+
+    fn byte(&mut self) -> Result<u8, String> {
+        Ok(self.take(1)?[0])
+    }
+
+    /// A whole number of some more bytes, whose highest part is `high`.
+    fn packed(&mut self, high: i64, length: usize) -> Result<Value, String> {
+        Ok(Value::Int(self.take(length)?.iter().fold(high, |sum, byte| sum << 8 | i64::from(*byte))))
+    }
+
+    fn length(&mut self) -> Result<usize, String> {
+        let length = self.value()?.as_u64().and_then(|length| usize::try_from(length).ok());
+        length.ok_or_else(|| "a length is no number".to_string())
+    }
+
+    /// The next value.
+    pub(super) fn value(&mut self) -> Result<Value, String> {
+        self.depth += 1;
+        if self.depth > MAX_DEPTH {
+            return Err(format!("values are nested more than {MAX_DEPTH} deep"));
+        }
+        let code = self.byte()?;
+        let value = self.of(code);
+        self.depth -= 1;
+        value
+    }
+
+    fn of(&mut self, code: u8) -> Result<Value, String> {
+        let high = |zero: u8| i64::from(code) - i64::from(zero);
+        Ok(match code {
+            0x00..=0x3f => Value::Int(code.into()),
+            0xff => Value::Int(-1),
+            0x40..=0x5f => self.packed(high(0x50), 1)?,
+            0x60..=0x6f => self.packed(high(0x68), 2)?,
+            0x70..=0x73 => self.packed(high(0x72), 3)?,
+            0x74..=0x77 => self.packed(high(0x76), 4)?,
+            0x78..=0x7b => self.packed(high(0x7a), 5)?,
+            0x7c..=0x7f => self.packed(high(0x7e), 6)?,
+            0xf8 => self.packed(0, 8)?,
+            0x80..=0x9f => self.known(usize::from(code - 0x80))?,
+            0xcc => {
+                let at = self.length()?;
+                self.known(at)?
+            }
+            0xcd => {
+                let at = self.values.len();
+                // What is inside may be cached as well, behind it.
+                self.values.push((Value::Nil, 0));
+                let value = self.value()?;
+                self.values[at] = (value.clone(), value.to_string().len());
+                value
+            }
+            0xf5 => Value::Bool(true),
+            0xf6 => Value::Bool(false),
+            0xf7 => Value::Nil,
+            0xf9 => {
+                let bits = self.packed(0, 4)?.as_int().unwrap_or_default();
+                float(f32::from_bits(bits as u32).into())
+            }
+            0xfa => float(f64::from_bits(self.packed(0, 8)?.as_int().unwrap_or_default().cast_unsigned())),
+            0xfb => float(0.0),
+            0xfc => float(1.0),
+            0xda..=0xe3 => Value::Text(self.text(code)?),
+            0xd0..=0xd9 => Value::Tagged("bytes".into(), Box::new(Value::Int(self.skip_bytes(code)? as i64))),
+            0xe4..=0xeb => self.items(Some(usize::from(code - 0xe4)))?,
+            0xec => {
+                let length = self.length()?;
+                self.items(Some(length))?
+            }
+            0xed | 0xee => self.items(None)?,
+            0xc0 => map(self.value()?)?,
+            0xc1 => set(self.value()?)?,
+            0xc9 | 0xca => {
+                let (space, name) = (self.value()?, self.value()?);
+                let name = match (space.as_text(), name.as_text()) {
+                    (Some(space), Some(name)) => format!("{space}/{name}").into(),
+                    (None, Some(name)) => name.clone(),
+                    _ => return Err("a keyword has no name".into()),
+                };
+                if code == 0xca { Value::Keyword(name) } else { Value::Symbol(name) }
+            }
+            0xc8 => Value::Tagged("inst".into(), Box::new(self.value()?)),
+            0xc3 => Value::Tagged("uuid".into(), Box::new(self.value()?)),
+            0xc4 | 0xc5 => self.value()?,
+            0xc6 => Value::Tagged("bigint".into(), Box::new(self.value()?)),
+            0xc7 => {
+                let (digits, scale) = (self.value()?, self.value()?);
+                Value::Tagged("bigdec".into(), Box::new(Value::Vector(vec![digits, scale])))
+            }
+            0xef => {
+                let tag = self.value()?.as_text().cloned().ok_or("a struct has no tag")?;
+                let parts = self.length()?;
+                self.structs.push((tag, parts));
+                self.parts(self.structs.len() - 1)?
+            }
+            0xa0..=0xaf => self.parts(usize::from(code - 0xa0))?,
+            0xf0 => {
+                let at = self.length()?;
+                self.parts(at)?
+            }
+            0xfe => {
+                self.values.clear();
+                self.structs.clear();
+                self.value()?
+            }
+            code => return Err(format!("code 0x{code:02x} is not known")),
+        })
+    }
+
+    fn known(&mut self, at: usize) -> Result<Value, String> {
+        let (value, length) = self.values.get(at).ok_or("a value that was not there comes again")?;
+        self.left = self.left.checked_sub(*length).ok_or("values are repeated out of all proportion")?;
+        Ok(value.clone())
+    }
+
+    /// Items up to a number of them, or to the end of the collection.
+    fn items(&mut self, length: Option<usize>) -> Result<Value, String> {
+        let mut items = Vec::new();
+        while length.is_none_or(|length| items.len() < length) {
+            if length.is_none() && self.bytes.first() == Some(&0xfd) {
+                self.byte()?;
+                break;
+            }
+            items.push(self.value()?);
+        }
+        Ok(Value::Vector(items))
+    }
+
+    /// A struct: what Clojure's and Jepsen's handlers make of its parts.
+    fn parts(&mut self, at: usize) -> Result<Value, String> {
+        let (tag, length) = self.structs.get(at).cloned().ok_or("a struct of a kind that was not there")?;
+        let Value::Vector(mut parts) = self.items(Some(length))? else { return Ok(Value::Nil) };
+        let last = parts.pop().unwrap_or_default();
+        Ok(match (tag.as_str(), last) {
+            // Its class, and its fields.
+            ("record", fields) => fields,
+            ("map", items) => map(items)?,
+            ("vec" | "atom", inner) => inner,
+            ("persistent-hash-set" | "persistent-sorted-set", items) => set(items)?,
+            ("map-entry", value) => Value::Vector(parts.into_iter().chain([value]).collect()),
+            ("char", Value::Int(code)) => {
+                let c = u32::try_from(code).ok().and_then(char::from_u32);
+                c.map_or(Value::Int(code), Value::Char)
+            }
+            (_, last) if parts.is_empty() => Value::Tagged(tag, Box::new(last)),
+            (_, last) => Value::Tagged(tag, Box::new(Value::Vector(parts.into_iter().chain([last]).collect()))),
+        })
+    }
+
+    /// A text, perhaps in several chunks. Java's strings are UTF-16, each half written by itself.
+    fn text(&mut self, mut code: u8) -> Result<SmolStr, String> {
+        let mut units: Vec<u16> = Vec::new();
+        loop {
+            let length = if code < 0xe2 { usize::from(code - 0xda) } else { self.length()? };
+            let mut bytes = self.take(length)?.iter().map(|byte| u16::from(*byte));
+            while let Some(first) = bytes.next() {
+                let mut next = || bytes.next().map(|byte| byte & 0x3f).ok_or("a character is cut off");
+                units.push(match first {
+                    0..0x80 => first,
+                    0x80..0xe0 => (first & 0x1f) << 6 | next()?,
+                    _ => (first & 0x0f) << 12 | next()? << 6 | next()?,
+                });
+            }
+            // Only chunks go on.
+            if code != 0xe2 {
+                return String::from_utf16(&units).map(SmolStr::from).map_err(|_| "a text is none".to_string());
+            }
+            code = self.byte()?;
+            if !(0xda..=0xe3).contains(&code) {
+                return Err("a text has no end".into());
+            }
+        }
+    }
+
+    /// Passes over bytes; how many there were.
+    fn skip_bytes(&mut self, mut code: u8) -> Result<usize, String> {
+        let mut sum = 0;
+        loop {
+            let length = if code < 0xd8 { usize::from(code - 0xd0) } else { self.length()? };
+            sum += self.take(length)?.len();
+            if code != 0xd8 {
+                return Ok(sum);
+            }
+            code = self.byte()?;
+            if !(0xd0..=0xd9).contains(&code) {
+                return Err("bytes have no end".into());
+            }
+        }
+    }
+}
+
+fn float(value: f64) -> Value {
+    match value {
+        value if value.is_finite() => Value::Number(format!("{value:?}").into()),
+        value if value.is_nan() => Value::Number("##NaN".into()),
+        value => Value::Number(if value > 0.0 { "##Inf" } else { "##-Inf" }.into()),
+    }
+}
+
+fn items(value: Value) -> Result<Vec<Value>, String> {
+    match value {
+        Value::Vector(items) => Ok(items),
+        Value::Nil => Ok(Vec::new()),
+        _ => Err("a collection has no items".into()),
+    }
+}
+
+fn map(value: Value) -> Result<Value, String> {
+    let mut items = items(value)?.into_iter();
+    let mut entries = Vec::new();
+    while let Some(key) = items.next() {
+        entries.push((key, items.next().ok_or("a key has no value")?));
+    }
+    Value::map(entries).map_err(|twice| format!("a map has the key {twice} twice"))
+}
+
+fn set(value: Value) -> Result<Value, String> {
+    let mut items = items(value)?;
+    items.sort();
+    items.dedup();
+    Ok(Value::Set(items))
+}

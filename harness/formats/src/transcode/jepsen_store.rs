@@ -1,0 +1,145 @@
+//! Jepsen's own binary store, `test.jepsen`, as the EDN text of its history: an operation a line. What a
+//! run had written when it was cut short is there too.
+//!
+//! The file is a series of blocks; the last index says where each is and which is the test, whose
+//! `:history` names the block of the operations, or of a list of such blocks. `jepsen.store.format`
+//! defines it.
+
+use std::fmt::Write as _;
+use std::io::{self, Read};
+
+use duress_core::history::Value;
+
+use super::fressian::Fressian;
+
+/// What such a file begins with, and how long its header is with version and index.
+const MAGIC: &[u8] = b"JEPSEN";
+const HEADER: usize = 18;
+
+/// Length, checksum and type of a block, with room for more.
+const BLOCK_HEADER: usize = 28;
+
+/// Lists of blocks may refer to others so often.
+const DEEPEST: usize = 8;
+
+/// The history of a store as text. `limit`: the longest file taken, in bytes.
+pub(crate) fn text(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    from.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
+        return Err(io::Error::other(format!("the store is longer than {limit} bytes")));
+    }
+    let broken = |why: String| io::Error::new(io::ErrorKind::InvalidData, format!("in this store, {why}"));
+    let store = Store::open(&bytes).map_err(broken)?;
+    store.history().map(String::into_bytes).map_err(broken)
+}
+
+struct Store<'b> {
+    bytes: &'b [u8],
+    root: u32,
+    /// Blocks and where they begin.
+    blocks: Vec<(u32, usize)>,
+}
+
+/// Takes `N` bytes from the beginning.
+fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], String> {
+    let (first, rest) = bytes.split_first_chunk::<N>().ok_or("a block ends early")?;
+    *bytes = rest;
+    Ok(*first)
+}
+
+fn place(bytes: &mut &[u8]) -> Result<usize, String> {
+    usize::try_from(u64::from_be_bytes(take(bytes)?)).map_err(|_| "a block is beyond the end".to_string())
+}
+
+impl<'b> Store<'b> {
+    fn open(bytes: &'b [u8]) -> Result<Store<'b>, String> {
+        let mut header = bytes.get(MAGIC.len()..HEADER).ok_or("there is no header")?;
+        let version = u32::from_be_bytes(take(&mut header)?);
+        if version > 1 {
+            return Err(format!("the version is {version}, and only those up to 1 are known"));
+        }
+        let mut store = Store { bytes, root: 0, blocks: Vec::new() };
+        let (kind, mut index) = store.block_at(place(&mut header)?)?;
+        if kind != 1 {
+            return Err("there is no index".into());
+        }
+        store.root = u32::from_be_bytes(take(&mut index)?);
+        while !index.is_empty() {
+            let id = u32::from_be_bytes(take(&mut index)?);
+            store.blocks.push((id, place(&mut index)?));
+        }
+        Ok(store)
+    }
+
+    /// The type and the data of a block.
+    fn block_at(&self, at: usize) -> Result<(u16, &'b [u8]), String> {
+        let mut header = self.bytes.get(at..).ok_or("a block is beyond the end")?;
+        let length = place(&mut header)?;
+        let sum = u32::from_be_bytes(take(&mut header)?);
+        let kind = u16::from_be_bytes(take(&mut header)?);
+        let whole = at.checked_add(length).and_then(|end| self.bytes.get(at..end));
+        let whole = whole.filter(|whole| whole.len() >= BLOCK_HEADER).ok_or("a block is cut off")?;
+        // The sum is over the data, and then the header without the sum.
+        let mut is = flate2::Crc::new();
+        is.update(&whole[BLOCK_HEADER..]);
+        is.update(&whole[..8]);
+        is.update(&[0; 4]);
+        is.update(&whole[12..BLOCK_HEADER]);
+        if is.sum() != sum {
+            return Err(format!("the checksum of the block at byte {at} is wrong"));
+        }
+        Ok((kind, &whole[BLOCK_HEADER..]))
+    }
+
+    fn block(&self, id: u32) -> Result<(u16, &'b [u8]), String> {
+        let found = self.blocks.iter().find(|(known, _)| *known == id);
+        self.block_at(found.ok_or_else(|| format!("there is no block {id}"))?.1)
+    }
+
+    fn history(&self) -> Result<String, String> {
+        let (_, data) = self.block(self.root)?;
+        let test = Fressian::new(data).value()?;
+        let id = match test.get("history") {
+            Some(Value::Tagged(tag, id)) if tag == "block-ref" => id.as_u64().and_then(|id| u32::try_from(id).ok()),
+            _ => None,
+        };
+        let mut text = String::new();
+        self.operations(id.ok_or("the test has no history")?, 0, &mut text)?;
+        Ok(text)
+    }
+
+    /// Writes down the operations of a block.
+    fn operations(&self, id: u32, depth: usize, text: &mut String) -> Result<(), String> {
+        if depth > DEEPEST {
+            return Err("lists of blocks refer to each other".into());
+        }
+        let (kind, mut data) = self.block(id)?;
+        // Writing to a string can't fail.
+        let mut put = |value: &Value| {
+            let _ = writeln!(text, "{value}");
+        };
+        match kind {
+            2 => match Fressian::new(data).value()? {
+                Value::Nil => {}
+                Value::Vector(operations) => operations.iter().for_each(put),
+                _ => return Err("the history is no list".into()),
+            },
+            4 => {
+                let mut stream = Fressian::new(data);
+                while !stream.is_over() {
+                    put(&stream.value()?);
+                }
+            }
+            5 => {
+                take::<8>(&mut data)?;
+                while !data.is_empty() {
+                    take::<8>(&mut data)?;
+                    self.operations(u32::from_be_bytes(take(&mut data)?), depth + 1, text)?;
+                }
+            }
+            _ => return Err(format!("the history is in a block of type {kind}")),
+        }
+        Ok(())
+    }
+}

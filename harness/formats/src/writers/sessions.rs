@@ -1,0 +1,181 @@
+//! Transactions on registers for the testers of weak isolation, who know sessions and no times: Plume's text,
+//! that of AWDIT's tests, and DBCop's `history.bincode`.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io::{self, Write};
+
+use duress_core::history::{Format, Function, Imported, Operation, Outcome, Process, Value};
+
+use super::Losses;
+
+/// A micro-operation: whether it writes, the key, and the value, zero for the state before the first write.
+type Step = (bool, i64, i64);
+
+struct Transaction {
+    committed: bool,
+    steps: Vec<Step>,
+}
+
+/// Numbers for values, which they keep if all of them are numbers that can be written.
+struct Numbers<'h> {
+    known: HashMap<&'h Value, i64>,
+    renamed: bool,
+}
+
+impl<'h> Numbers<'h> {
+    /// `least`: the smallest number that may stand there.
+    fn new(values: impl Iterator<Item = &'h Value> + Clone, least: i64) -> Numbers<'h> {
+        let renamed = values.clone().any(|value| value.as_int().is_none_or(|number| number < least));
+        let mut known = HashMap::new();
+        for value in values {
+            let next = least + known.len() as i64;
+            known.entry(value).or_insert_with(|| value.as_int().filter(|_| !renamed).unwrap_or(next));
+        }
+        Numbers { known, renamed }
+    }
+
+    fn of(&self, value: &Value) -> i64 {
+        self.known.get(value).copied().unwrap_or_default()
+    }
+}
+
+/// The micro-operations of a transaction on registers: whether it writes, key and value.
+fn micros(operation: &Operation) -> Option<Vec<(bool, &Value, &Value)>> {
+    let told = operation.result.as_ref().filter(|result| **result != Value::Nil).unwrap_or(&operation.op.value);
+    let micro = |micro| match Value::as_sequence(micro)? {
+        [Value::Keyword(what) | Value::Text(what), key, value] => match what.as_str() {
+            "r" | "read" if !matches!(value, Value::Vector(_)) => Some((false, key, value)),
+            "w" | "write" => Some((true, key, value)),
+            _ => None,
+        },
+        _ => None,
+    };
+    if operation.op.f != Function::Txn || operation.op.key.is_some() {
+        return None;
+    }
+    told.as_sequence()?.iter().map(micro).collect()
+}
+
+pub(super) fn write(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut Losses) -> io::Result<()> {
+    let sessions = sessions(history, losses, format);
+    match format {
+        Format::Sessions => text(&sessions, to),
+        Format::DbCop => bincode(&sessions, to),
+        _ => plume(&sessions, to),
+    }
+}
+
+fn sessions(history: &Imported, losses: &mut Losses, format: Format) -> Vec<Vec<Transaction>> {
+    let mut transactions = Vec::new();
+    for operation in &history.operations {
+        match micros(operation) {
+            Some(steps) => transactions.push((operation, steps)),
+            None => losses.add("operations that are no transactions on registers", operation.invoked.line, true),
+        }
+    }
+    let of_all = || transactions.iter().flat_map(|(_, steps)| steps);
+    let keys = Numbers::new(of_all().map(|(_, key, _)| *key), 0);
+    let values = Numbers::new(of_all().map(|(_, _, value)| *value).filter(|value| **value != Value::Nil), 1);
+    let first = history.operations.first().map_or(0, |operation| operation.invoked.line);
+    for (numbers, what) in
+        [(&keys, "names of keys, which are numbers now"), (&values, "values, which have other numbers now")]
+    {
+        losses.add_many(what, if numbers.renamed { numbers.known.len() } else { 0 }, first, false);
+    }
+    let seen: HashSet<(&Value, &Value)> = transactions
+        .iter()
+        .filter(|(operation, _)| operation.outcome == Outcome::Ok)
+        .flat_map(|(_, steps)| steps.iter().filter(|(writes, ..)| !writes).map(|(_, key, value)| (*key, *value)))
+        .collect();
+    let mut sessions: BTreeMap<Process, Vec<Transaction>> = BTreeMap::new();
+    for (operation, steps) in &transactions {
+        let line = operation.invoked.line;
+        if operation.completed.is_some() {
+            losses.add("times: what was over before what", line, true);
+        }
+        let numbered = steps.iter().map(|(writes, key, value)| (*writes, keys.of(key), values.of(value)));
+        let only_writes = |steps: Vec<Step>| steps.into_iter().filter(|(writes, ..)| *writes).collect();
+        let steps: Vec<Step> = match operation.outcome {
+            Outcome::Ok => numbered.collect(),
+            Outcome::Info if !steps.iter().any(|(writes, key, value)| *writes && seen.contains(&(*key, *value))) => {
+                losses.add("transactions of unknown end that nobody saw", line, false);
+                continue;
+            }
+            _ => only_writes(numbered.collect()),
+        };
+        let committed = operation.outcome != Outcome::Fail;
+        if !committed && format == Format::Sessions {
+            losses.add("aborted transactions", line, true);
+            continue;
+        }
+        if !steps.is_empty() {
+            sessions.entry(operation.process).or_default().push(Transaction { committed, steps });
+        }
+    }
+    sessions.into_values().collect()
+}
+
+fn kind(writes: bool) -> char {
+    if writes { 'w' } else { 'r' }
+}
+
+fn plume(sessions: &[Vec<Transaction>], to: &mut dyn Write) -> io::Result<()> {
+    let mut number = 0;
+    for (session, transactions) in sessions.iter().enumerate() {
+        for transaction in transactions {
+            let name = if transaction.committed { number } else { -1 };
+            for (writes, key, value) in &transaction.steps {
+                writeln!(to, "{}({key},{value},{session},{name})", kind(*writes))?;
+            }
+            number += i64::from(transaction.committed);
+        }
+    }
+    Ok(())
+}
+
+fn text(sessions: &[Vec<Transaction>], to: &mut dyn Write) -> io::Result<()> {
+    for (session, transactions) in sessions.iter().enumerate() {
+        if session > 0 {
+            writeln!(to, "=====")?;
+        }
+        for (at, transaction) in transactions.iter().enumerate() {
+            if at > 0 {
+                writeln!(to, "-----")?;
+            }
+            for (writes, key, value) in &transaction.steps {
+                writeln!(to, "{} {key} {value}", kind(*writes))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn bincode(sessions: &[Vec<Transaction>], to: &mut dyn Write) -> io::Result<()> {
+    let all = || sessions.iter().flatten();
+    let keys: HashSet<i64> = all().flat_map(|transaction| &transaction.steps).map(|(_, key, _)| *key).collect();
+    let events: usize = all().map(|transaction| transaction.steps.len()).sum();
+    let mut number = |number: usize| to.write_all(&(number as u64).to_le_bytes());
+    for count in [0, sessions.len(), keys.len(), all().count(), events] {
+        number(count)?;
+    }
+    // What it is, and when it began and ended, which nobody reads.
+    for text in ["written by duress", "1970-01-01T00:00:00+00:00", "1970-01-01T00:00:00+00:00"] {
+        to.write_all(&(text.len() as u64).to_le_bytes())?;
+        to.write_all(text.as_bytes())?;
+    }
+    to.write_all(&(sessions.len() as u64).to_le_bytes())?;
+    for transactions in sessions {
+        to.write_all(&(transactions.len() as u64).to_le_bytes())?;
+        for Transaction { committed, steps } in transactions {
+            to.write_all(&(steps.len() as u64).to_le_bytes())?;
+            for (writes, key, value) in steps {
+                to.write_all(&[u8::from(*writes)])?;
+                to.write_all(&key.to_le_bytes())?;
+                to.write_all(&value.to_le_bytes())?;
+                to.write_all(&[u8::from(*committed)])?;
+            }
+            to.write_all(&[u8::from(*committed)])?;
+        }
+    }
+    Ok(())
+}
