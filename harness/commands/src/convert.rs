@@ -9,7 +9,7 @@ use clap::Args;
 use duress_formats::{Format, Loss, losses, write};
 use serde_json::json;
 
-use crate::check::input::{Input, Named, Reading};
+use crate::check::input::{self, Named, Reading};
 use crate::exit::Failure;
 use crate::out;
 
@@ -33,7 +33,7 @@ pub(crate) struct ConvertArgs {
     out: PathBuf,
     /// The format to be written: jsonl, json, edn, jepsen-log, history-text or porcupine; of transactions
     /// on registers also plume, sessions (AWDIT's) or dbcop [default: by OUT's ending]
-    #[arg(long, value_name = "FORMAT", value_parser = crate::check::input::format)]
+    #[arg(long, value_name = "FORMAT", value_parser = input::format)]
     to: Option<Named<Option<Format>>>,
     #[command(flatten)]
     reading: Reading,
@@ -54,7 +54,7 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     if !to.can_be_written() {
         return Err(Failure::Usage(format!("{} is only read; json says everything", to.name())));
     }
-    let read = Input::find(&args.from)?.read(&args.reading)?;
+    let read = input::find(&args.from)?.read(&args.reading.options())?;
     let lost = losses(&read.history, to);
     let grave: Vec<&Loss> = lost.iter().filter(|loss| loss.grave).collect();
     for loss in lost.iter().filter(|_| !args.json) {

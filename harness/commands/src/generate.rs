@@ -7,15 +7,13 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_checkers::generate::{self, Label, Request};
 use duress_checkers::transactions::Level;
-use duress_core::history::{Conventions, Moment, Value};
-use duress_core::history::{Event, EventKind};
 use duress_core::seed::Seed;
-use duress_formats::{Format, Imported, NemesisEntry, write};
+use duress_detect::declare_model;
+use duress_formats::{Format, header_lines, write};
 use serde_json::json;
 
 use crate::check::input::{Named, format};
 use crate::check::level;
-use crate::check::stated::MODEL_ENTRY;
 use crate::exit::Failure;
 use crate::{convert, out};
 
@@ -148,7 +146,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     };
     let mut made =
         generate::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
-    state_model(&mut made.history, &args.model, to);
+    declare_model(&mut made.history, &args.model, to);
     let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
     let mut file = convert::open(path)?;
     let lost = write(&made.history, to, &mut file).map_err(failed)?;
@@ -169,43 +167,10 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Records the model in formats that have room for it. Jepsen's formats get a last entry by the nemesis, which their
-/// checkers skip like any other. The remaining formats hold one model only, or have a header.
-fn state_model(history: &mut Imported, model: &str, format: Format) {
-    match format {
-        Format::Edn | Format::Json | Format::JepsenLog | Format::HistoryText => {
-            let ends = history.operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked));
-            let time_ns = ends.filter_map(|end| end.time_ns).max();
-            history.nemesis.push(NemesisEntry {
-                process: Value::keyword("nemesis"),
-                function: MODEL_ENTRY.into(),
-                value: Value::Keyword(model.into()),
-                at: Moment { index: history.entries, time_ns, line: 0 },
-            });
-            history.entries += 1;
-        }
-        Format::JsonLines => {
-            history.events = history.events().events;
-            if let Some(Event { kind: EventKind::Header(header), .. }) = history.events.first_mut() {
-                header.scenario = format!("{MODEL_ENTRY}:{model}").into();
-            }
-            history.format = format;
-        }
-        _ => {}
-    }
-}
-
 /// Where the operation is at which it goes wrong.
 fn line(made: &generate::Labelled, to: Format) -> Option<u64> {
-    // JSON Lines begin with a header, and EDN with a comment if its reader would assume other conventions.
-    let Imported { conventions, operations, .. } = &made.history;
-    let reads_nil = || operations.iter().any(|o| o.op.f.reads() && o.result == Some(Value::Nil));
-    let comment = *conventions != Conventions::for_operations(to, operations)
-        && (*conventions != Conventions::of(to) || reads_nil());
-    let heading = to == Format::JsonLines || (to == Format::Edn && comment);
-    made.planted
-        .and_then(|at| made.history.operations.get(at))
-        .map(|operation| operation.invoked.line as u64 + u64::from(heading))
+    let operation = made.history.operations.get(made.planted?)?;
+    Some((operation.invoked.line + header_lines(&made.history, to)) as u64)
 }
 
 /// What a checker must find.

@@ -55,4 +55,4 @@ pub use self::merge::merge;
 pub use self::options::{Keys, Options, Order};
 pub use self::read::{read, read_again, read_from};
 pub use self::record::{Columns, Field};
-pub use self::writers::{Loss, losses, write};
+pub use self::writers::{Loss, header_lines, losses, write};

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
-use duress_checkers::models::transactions;
 use duress_checkers::{Budget, Results, Verdict};
 use duress_core::history::{Failed, NilRead, Operation};
 use duress_formats::compact::Compact;
@@ -261,7 +260,8 @@ impl Checked<'_> {
     }
 
     /// The judgement for programs; its fields don't change between versions but for new ones.
-    pub fn json(&self) -> serde_json::Value {
+    /// `anomalies` are the isolation anomalies that the reports list.
+    pub fn json(&self, anomalies: &[impl serde::Serialize]) -> serde_json::Value {
         let counts = self.counts();
         let models: Vec<_> = self
             .judgements
@@ -319,7 +319,7 @@ impl Checked<'_> {
             },
             "results": self.results,
             "cores": cores,
-            "anomalies": self.results.reports.iter().flat_map(transactions::anomalies).collect::<Vec<_>>(),
+            "anomalies": anomalies,
         })
     }
 }

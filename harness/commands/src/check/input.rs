@@ -1,20 +1,13 @@
-//! Histories as they are named on the command line: run directories, files, Jepsen's stores,
-//! standard input.
+//! The arguments that name a history and say how it is read.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::Path;
 
 use clap::Args;
+use duress_check::{Input, Location, locate};
 use duress_core::history::{Failed, NilRead};
-use duress_formats::compact::{self, Compact, Reopen};
-use duress_formats::{
-    Columns, Field, Format, Imported, Keys, Options, Order, ReadError, is_history_directory, merge, open_directory,
-};
+use duress_formats::{Columns, Field, Format, Keys, Options, Order};
 
 use crate::exit::Failure;
-use crate::rundir::RunDir;
 
 // How a history is to be read.
 #[derive(Clone, Debug, Args)]
@@ -45,14 +38,14 @@ pub(crate) struct Reading {
     order: Option<Order>,
     /// The history was cut out of a longer one: operations may have begun before it
     #[arg(long)]
-    pub(crate) excerpt: bool,
+    excerpt: bool,
     /// The longest text that is read, decompressed, such as 512MiB
     #[arg(long, value_name = "SIZE", default_value = "4GiB", value_parser = size)]
     max_bytes: u64,
 }
 
 impl Reading {
-    fn options(&self) -> Options {
+    pub(crate) fn options(&self) -> Options {
         Options {
             columns: Columns(self.map.clone()),
             order: self.order.unwrap_or_default(),
@@ -63,51 +56,6 @@ impl Reading {
             keys: self.keys,
             max_bytes: self.max_bytes,
         }
-    }
-
-    /// Refuses the options that the reader of `format` does not obey.
-    fn require_obeyed(&self, name: &str, format: Format) -> Result<(), Failure> {
-        let has_fields = matches!(format, Format::Records | Format::Csv);
-        let has_maps = matches!(format, Format::Json | Format::Edn | Format::Porcupine);
-        let has_sessions = matches!(format, Format::Plume | Format::Sessions | Format::DbCop);
-        let has_own_keys = has_sessions || format == Format::JsonLines;
-        let ignored = [
-            ("--map", self.map.iter().any(|(field, _)| !(has_fields || has_maps && *field == Field::Time))),
-            ("--keys independent", has_own_keys && self.keys == Keys::Independent),
-            ("--nil-read unknown", has_sessions && self.nil_read == Some(NilRead::Unknown)),
-            ("--failed assert", has_sessions && self.failed == Some(Failed::Assert)),
-        ];
-        match ignored.iter().find(|(_, is_ignored)| *is_ignored) {
-            Some((flag, _)) => {
-                Err(Failure::Usage(format!("{name}: {flag} does not apply to the {} format", format.name())))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Refuses the options that contradict how Duress records a run, for a check by the run's own checkers.
-    pub(super) fn require_whole_run(&self, run: &RunDir) -> Result<(), Failure> {
-        let Reading { format, nil_read, failed, keys: _, map: _, order, excerpt, max_bytes } = self;
-        let history = run.history();
-        let name = history.display().to_string();
-        self.require_obeyed(&name, Format::JsonLines)?;
-        let contradicting = [
-            ("--format", format.0.is_some_and(|format| format != Format::JsonLines)),
-            ("--nil-read unknown", *nil_read == Some(NilRead::Unknown)),
-            ("--failed assert", *failed == Some(Failed::Assert)),
-            ("--order time", *order == Some(Order::Time)),
-            ("--excerpt", *excerpt),
-        ];
-        if let Some((flag, _)) = contradicting.iter().find(|(_, contradicts)| *contradicts) {
-            return Err(Failure::Usage(format!(
-                "{flag} does not apply to a run directory, which is read as it was recorded; \
-                 leave {flag} out, or check the file {name}"
-            )));
-        }
-        if history.metadata().is_ok_and(|file| file.len() > *max_bytes) {
-            return Err(Failure::Usage(format!("{name} is longer than {max_bytes} bytes; raise --max-bytes")));
-        }
-        Ok(())
     }
 }
 
@@ -187,136 +135,13 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
     }
 }
 
-/// Where a history is.
-#[derive(Clone, Debug)]
-pub(crate) enum Input {
-    /// A run of ours.
-    Run(RunDir),
-    /// A file, or a directory with one file per client.
-    File(PathBuf),
-    /// Standard input.
-    Standard,
-}
-
-/// A history that was read.
-#[derive(Debug)]
-pub(crate) struct ReadHistory<H = Imported> {
-    pub(crate) name: String,
-    pub(crate) history: H,
-    /// How long the file is.
-    pub(crate) bytes: Option<u64>,
-    pub(crate) took: Duration,
-}
-
-/// What a Jepsen store's directory may hold, best first, each perhaps compressed.
-const STORED: [&str; 5] = ["history.edn", "history.json", "history.txt", "jepsen.log", "test.jepsen"];
-
-impl Input {
-    /// Finds what a path names.
-    pub(crate) fn find(path: &Path) -> Result<Input, Failure> {
-        if path == Path::new("-") {
-            return Ok(Input::Standard);
-        }
-        let kind =
-            std::fs::metadata(path).map_err(|e| Failure::Usage(format!("can't read {}: {e}", path.display())))?;
-        if !kind.is_dir() {
-            return Ok(Input::File(path.to_path_buf()));
-        }
-        for directory in [path.to_path_buf(), path.join("latest"), path.join("current")] {
-            let run = RunDir::open(&directory).ok().filter(|run| run.scenario().is_file() && run.history().is_file());
-            if let Some(run) = run {
-                return Ok(Input::Run(run));
-            }
-            for name in STORED {
-                for ending in ["", ".gz", ".zst", ".xz"] {
-                    let file = directory.join(format!("{name}{ending}"));
-                    if file.is_file() {
-                        return Ok(Input::File(file));
-                    }
-                }
-            }
-        }
-        if is_history_directory(path) {
-            return Ok(Input::File(path.to_path_buf()));
-        }
-        Err(Failure::Usage(format!(
-            "{} is neither a run directory (no scenario.yaml and history.jsonl) nor a Jepsen store (no {}), and has no \
-             Cobra logs (T*.log) or etcd report (client-*/operations.json)",
-            path.display(),
-            STORED.join(", ")
-        )))
+/// The input that a command-line path names; `-` is standard input.
+pub(crate) fn find(path: &Path) -> Result<Input, Failure> {
+    if path == Path::new("-") {
+        return Ok(Input::Stdin);
     }
-
-    /// The name by which reports refer to the input.
-    pub(super) fn name(&self) -> String {
-        self.path().map_or("standard input".to_string(), |path| path.display().to_string())
-    }
-
-    fn path(&self) -> Option<PathBuf> {
-        match self {
-            Input::Standard => None,
-            Input::File(path) => Some(path.clone()),
-            Input::Run(run) => Some(run.history()),
-        }
-    }
-
-    /// Reads one or more histories as one. Several are merged in the order of their times.
-    pub(super) fn read_all(inputs: &[Input], reading: &Reading) -> Result<ReadHistory<Compact>, Failure> {
-        if let [one] = inputs {
-            return one.read_compact(reading);
-        }
-        if reading.order == Some(Order::Text) {
-            let message = "several histories can only be put in order by their times: leave --order text out";
-            return Err(Failure::Usage(message.to_string()));
-        }
-        let start = Instant::now();
-        // Each by itself is read as it stands.
-        let each = Reading { order: Some(Order::Text), ..reading.clone() };
-        let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
-        for input in inputs {
-            let read = input.read(&each)?;
-            bytes = bytes.zip(read.bytes).map(|(sum, more)| sum + more);
-            names.push(read.name.clone());
-            histories.push((read.name, read.history));
-        }
-        let history = merge(histories).map_err(Failure::Usage)?.into();
-        Ok(ReadHistory { name: names.join(", "), history, bytes, took: start.elapsed() })
-    }
-
-    /// Reads the history and expands all its operations.
-    pub(crate) fn read(&self, reading: &Reading) -> Result<ReadHistory, Failure> {
-        let ReadHistory { name, history, bytes, took } = self.read_compact(reading)?;
-        Ok(ReadHistory { name, history: history.into_expanded(), bytes, took })
-    }
-
-    fn read_compact(&self, reading: &Reading) -> Result<ReadHistory<Compact>, Failure> {
-        let (name, path, start) = (self.name(), self.path(), Instant::now());
-        let open = || -> io::Result<Box<dyn Read>> {
-            match &path {
-                None => Ok(Box::new(io::stdin().lock())),
-                Some(path) if path.is_dir() => open_directory(path, reading.max_bytes),
-                Some(path) => match File::open(path) {
-                    Ok(file) => Ok(Box::new(file)),
-                    Err(error) => Err(io::Error::other(format!("{name}: {error}"))),
-                },
-            }
-        };
-        let from = open().map_err(|error| Failure::Usage(format!("can't read {error}")))?;
-        // A pipe has no length, and cannot be opened twice.
-        let file = path.as_ref().and_then(|path| path.metadata().ok()).filter(|metadata| metadata.is_file());
-        let reopen = file.is_some().then_some(&open as Reopen<'_>);
-        let history = compact::read(from, reopen, &reading.options()).map_err(|error| unreadable(&name, &error))?;
-        reading.require_obeyed(&name, history.sample().format)?;
-        let bytes = file.map(|metadata| metadata.len()).filter(|length| *length > 0);
-        Ok(ReadHistory { name: name.clone(), history, bytes, took: start.elapsed() })
-    }
-}
-
-fn unreadable(name: &str, error: &ReadError) -> Failure {
-    match error.line {
-        0 => Failure::Usage(format!("{name}: {}", error.message)),
-        _ => Failure::Usage(format!("{name}:{}:{}: {}", error.line, error.column, error.message)),
-    }
+    let (Location::Run(path) | Location::File(path)) = locate(path)?;
+    Ok(Input::Path(path))
 }
 
 #[cfg(test)]

@@ -1,27 +1,23 @@
 //! `duress check`: checks a stored run again, or a history from any tool.
 //!
-//! [`verdict`] computes the results and [`output`] reports them. Each has its own options and cannot see the other's.
+//! The library computes the results from [`options`], and [`output`] reports them.
 
-mod applicable;
-mod guess;
-mod history;
 pub(crate) mod input;
+mod options;
 mod output;
-mod reading;
 pub(crate) mod reduce;
-pub(crate) mod stated;
-mod verdict;
 
+use std::mem::ManuallyDrop;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_checkers::Judge;
+use duress_check::{Input, Model, check_detailed};
+use duress_checkers::Results;
 use duress_checkers::transactions::{Level, Levels, model_names};
 
-use self::input::Input;
+use self::options::Options;
 use self::output::Output;
-use self::verdict::{Options, Outcome};
 use crate::exit::Failure;
 use crate::{outputs, plugs};
 
@@ -73,19 +69,28 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     outputs::begin(&output.reports, output.html.as_deref());
-    let inputs: Vec<Input> = paths.iter().map(|path| Input::find(path)).collect::<Result<_, _>>()?;
-    let outcome = verdict::check(&inputs, options)?;
-    // Not an error, so that one command line can check histories of every kind.
-    if options.certify && !outcome.checkers().into_iter().any(duress_checkers::certifies) {
-        eprintln!(
-            "warning: --certify confirmed nothing: there is no independent verifier for {}",
-            outcome.checkers().join(", ")
-        );
+    let input = match &paths[..] {
+        [path] => input::find(path)?,
+        _ => Input::Merged(paths.iter().map(|path| input::find(path)).collect::<Result<_, _>>()?),
+    };
+    let options = options.resolve()?;
+    if let Some(directory) = input.run_directory().filter(|_| options.models.is_empty()) {
+        let run = check_run(&directory, &options)?;
+        warn_if_uncertified(options.certify, &run.judged.results);
+        return Ok(output.run(&run, options.follow_scenario()));
     }
-    Ok(match outcome {
-        Outcome::Run(run) => output.run(&run, options.follow_scenario()),
-        Outcome::History(history) => output.history(&history),
-    })
+    // Freeing millions of operations would only delay the end of the process.
+    let history = ManuallyDrop::new(check_detailed(input, &options)?);
+    warn_if_uncertified(options.certify, &history.results);
+    Ok(output.history(&history))
+}
+
+/// Warns if `--certify` had no effect. This is not an error, so that one command line can check every kind of history.
+fn warn_if_uncertified(certify: bool, results: &Results) {
+    let checkers: Vec<&str> = results.reports.iter().map(|report| report.checker.as_ref()).collect();
+    if certify && !checkers.iter().copied().any(duress_checkers::certifies) {
+        eprintln!("warning: --certify confirmed nothing: there is no independent verifier for {}", checkers.join(", "));
+    }
 }
 
 /// An isolation level, by any name that people have for it; Elle's users write them with a colon.
@@ -102,9 +107,6 @@ fn consistency_model(name: &str) -> Result<Levels, String> {
 }
 
 /// The model of a name, or what else there is.
-fn model(name: &str) -> Result<&'static dyn Judge, Failure> {
-    plugs::judge(name).ok_or_else(|| {
-        let names: Vec<&str> = plugs::judges().iter().map(|model| model.name()).collect();
-        Failure::Usage(format!("there is no model {name:?}; there are {}", names.join(", ")))
-    })
+fn model(name: &str) -> Result<Model, Failure> {
+    Ok(Model::among(name, plugs::judges())?)
 }

@@ -5,13 +5,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use duress_check::{CheckedHistory, ModelCheck};
 use duress_checkers::Results;
+use duress_checkers::models::transactions;
 use duress_hunt::Case;
+use duress_report::checked::{Checked, Judgement};
 use duress_report::ci::{Promise, Told};
 use duress_report::html;
 use duress_report::text::shell_path;
 
-use super::history::CheckedHistory;
 use super::verdict::CheckedRun;
 use crate::args::ReportArgs;
 use crate::{judge, out, outputs, program, reports, simulation};
@@ -40,10 +42,24 @@ impl Output {
 
     /// Reports a checked history and returns the exit code.
     pub(super) fn history(&self, history: &CheckedHistory) -> ExitCode {
-        let checked = history.view();
+        let CheckedHistory { results, read, places, models, budget, .. } = history;
+        let judgements: Vec<_> =
+            models.iter().cloned().map(|ModelCheck { model, guess, took }| Judgement { model, guess, took }).collect();
+        let checked = Checked {
+            name: &read.name,
+            bytes: read.bytes,
+            whole: read.history.as_deref(),
+            history: history.cited(),
+            places,
+            read: read.took,
+            judgements: &judgements,
+            budget: *budget,
+            results,
+        };
         let written = self.write_page(|| html::page(&checked));
         if self.json {
-            out::json("check", None, checked.json());
+            let anomalies: Vec<_> = results.reports.iter().flat_map(transactions::anomalies).collect();
+            out::json("check", None, checked.json(&anomalies));
         } else {
             print!("{}", checked.text(self.explain, out::options()));
         }

@@ -66,6 +66,15 @@ pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Resu
     Ok(losses.0)
 }
 
+/// The number of lines that [`write()`] puts before the first entry.
+pub fn header_lines(history: &Imported, format: Format) -> usize {
+    match format {
+        Format::JsonLines => 1,
+        Format::Edn => Stated::needed(history, format).edn_comments().lines().count(),
+        _ => 0,
+    }
+}
+
 fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut Losses) -> io::Result<()> {
     let ended = match format {
         Format::Plume | Format::Sessions | Format::DbCop => Cow::Borrowed(history),

@@ -275,7 +275,8 @@ mod tests {
             }
             let told = checked.text(true, crate::terminal::Options::default());
             assert!(told.contains("read → 7") && told.contains("|---|"), "{told}");
-            assert_eq!(checked.json()["cores"][0][1]["completed_line"], 3);
+            assert_eq!(checked.json(&[(); 0])["cores"][0][1]["completed_line"], 3);
+            assert_eq!(Checked { whole: None, ..*checked }.json(&[(); 0])["history"]["format"], "unknown");
         });
     }
 

@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::exit::Failure;
+use crate::Error;
 
 /// How long work may continue after the budget, so that a search can report how far it got. The rest of one second is
 /// left for printing the results and ending the process.
@@ -16,36 +16,31 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// A time budget that is running.
 #[derive(Clone, Copy)]
-pub(super) struct Timer {
+pub(crate) struct Timer {
     start: Instant,
     budget: Duration,
 }
 
 impl Timer {
-    pub(super) fn start(budget: Duration) -> Timer {
+    pub(crate) fn start(budget: Duration) -> Timer {
         Timer { start: Instant::now(), budget }
     }
 
-    pub(super) fn elapsed(self) -> Duration {
+    pub(crate) fn elapsed(self) -> Duration {
         self.start.elapsed()
     }
 
-    pub(super) fn remaining(self) -> Duration {
+    pub(crate) fn remaining(self) -> Duration {
         self.budget.saturating_sub(self.elapsed())
     }
 
     /// Runs `work` on another thread. `None` if it is not done by the end of the grace period; the thread is then
-    /// abandoned, and ends with the process.
-    pub(super) fn run<T: Send + 'static>(
-        self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<Option<T>, Failure> {
+    /// abandoned, and runs until `work` returns.
+    pub(crate) fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Result<Option<T>, Error> {
         let Some(timeout) = self.budget.saturating_add(GRACE).checked_sub(self.elapsed()) else { return Ok(None) };
         let (sender, receiver) = mpsc::channel();
         let worker = thread::Builder::new().name("check".into()).stack_size(STACK_BYTES);
-        let worker = worker
-            .spawn(move || drop(sender.send(work())))
-            .map_err(|error| Failure::infrastructure("can't start a thread", error))?;
+        let worker = worker.spawn(move || drop(sender.send(work()))).map_err(Error::Thread)?;
         match receiver.recv_timeout(timeout) {
             Ok(result) => Ok(Some(result)),
             Err(RecvTimeoutError::Timeout) => Ok(None),

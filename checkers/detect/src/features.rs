@@ -1,24 +1,16 @@
-//! Which models a history may be judged against, by the operations that it has, and what to say if the
-//! verdict depends on which.
+//! The features of a history that tell models apart, and the candidate models for them.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use duress_checkers::models::{self, locks};
-use duress_checkers::{Class, Initial, Judge, Report, Settings, Verdict};
-use duress_core::history::{Function, Value};
-use duress_core::history::{Outcome, Process};
-use duress_formats::Imported;
-use duress_report::checked::Judgement;
-
-use super::applicable;
-use super::stated;
+use duress_checkers::models::locks;
+use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
 /// Models of which the first that there is stands for all.
 type Kind = &'static [&'static str];
 
 /// What a history looks like: the names of functions, and what values are.
-struct Look<'h> {
-    functions: BTreeSet<&'h str>,
+pub(crate) struct Look<'h> {
+    pub(crate) functions: BTreeSet<&'h str>,
     /// Some reads gave vectors, lists or sets.
     collections: bool,
     /// Some reads gave whole numbers.
@@ -56,7 +48,7 @@ struct Look<'h> {
 }
 
 impl Look<'_> {
-    fn at(history: &Imported) -> Look<'_> {
+    pub(crate) fn at(history: &Imported) -> Look<'_> {
         let operations = &history.operations;
         let reads = || {
             let results = operations.iter().filter(|o| o.op.f.reads()).filter_map(|o| o.result.as_ref());
@@ -122,7 +114,7 @@ impl Look<'_> {
     }
 
     /// Whether no operation can show what the object holds.
-    fn says_nothing(&self) -> bool {
+    pub(crate) fn says_nothing(&self) -> bool {
         const ACTS: [&str; 15] = [
             "add",
             "append",
@@ -150,7 +142,7 @@ impl Look<'_> {
 
     /// Models that fit what operations are called and what their values look like, the likeliest first,
     /// and why.
-    fn candidates(&self) -> (&'static [Kind], &'static str) {
+    pub(crate) fn candidates(&self) -> (&'static [Kind], &'static str) {
         let only = |names: &[&str]| self.functions.iter().all(|function| names.contains(function));
         match () {
             _ if self.has("etcd") => (&[&["etcd"]], "the operations are etcd requests"),
@@ -259,115 +251,4 @@ fn again(history: &Imported) -> bool {
         let Some(takes) = locks::acquires(&operation.op.f) else { return false };
         holds.insert((operation.process, operation.op.key.as_ref()), takes) == Some(true) && takes
     })
-}
-
-/// What a history may be judged against.
-pub(super) struct Guess {
-    /// The models that fit, the likeliest first.
-    pub(super) models: Vec<&'static dyn Judge>,
-    /// Why.
-    pub(super) why: String,
-    /// Nothing in it can show what the object holds.
-    silent: bool,
-}
-
-impl Guess {
-    /// The models that fit and why, or what the user has to choose from.
-    pub(super) fn of(history: &Imported) -> Result<Guess, String> {
-        if history.operations.is_empty() {
-            return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });
-        }
-        if let Some(model) = stated::model(history).and_then(models::named) {
-            return Ok(Guess { models: vec![model], why: "the file names its model".into(), silent: false });
-        }
-        let look = Look::at(history);
-        if look.says_nothing() {
-            return Ok(Guess { models: Vec::new(), why: String::new(), silent: true });
-        }
-        let (kinds, why) = look.candidates();
-        let models: Vec<_> = kinds.iter().filter_map(|kind| kind.iter().find_map(|name| models::named(name))).collect();
-        if models.is_empty() {
-            let functions: Vec<&str> = look.functions.iter().copied().take(10).collect();
-            let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
-            return Err(format!(
-                "no model is known for operations such as {}; choose one by --model: {}",
-                functions.join(", "),
-                names.join(", ")
-            ));
-        }
-        Ok(Guess { models, why: why.to_string(), silent: false })
-    }
-
-    /// Adapts the guess to what the command line says about the history: its initial state, its isolation level, or
-    /// the permits of its locks.
-    pub(super) fn given(mut self, settings: &Settings) -> Guess {
-        let Settings { initial, isolation, permits, .. } = settings;
-        if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.heeds(initial)) {
-            self.models.retain(|model| model.heeds(initial));
-        }
-        if !isolation.is_empty() && !self.models.iter().any(|model| applicable::checks_levels(*model, *isolation)) {
-            self.replace(&["multi-register", "long-fork"], "rw-register");
-        }
-        if permits.is_some() {
-            self.replace(&["mutex"], "semaphore");
-        }
-        self
-    }
-
-    /// Makes `by` the only model if one of `any` was guessed.
-    fn replace(&mut self, any: &[&str], by: &str) {
-        if self.models.iter().any(|model| any.contains(&model.name())) {
-            self.models = models::named(by).into_iter().collect();
-        }
-    }
-
-    /// One report from those of all models: what they agree on, or that it depends.
-    pub(super) fn settle(&self, reports: Vec<Report>, judgements: Vec<Judgement>) -> (Report, Judgement) {
-        let mut judged: Vec<(Report, Judgement)> = reports.into_iter().zip(judgements).collect();
-        let nothing = |why: &str| {
-            let judgement = Judgement { model: "none".into(), guess: Some(why.into()), took: Default::default() };
-            (Report::unknown("history", Class::Inconclusive, format!("{}: nothing to judge.", capital(why))), judgement)
-        };
-        if judged.is_empty() {
-            return nothing(if self.silent {
-                "nothing was read or taken out"
-            } else {
-                "there is no operation of a client"
-            });
-        }
-        if judged.iter().any(|(report, _)| !report.is_unfit()) {
-            judged.retain(|(report, _)| !report.is_unfit());
-        }
-        let verdicts = || judged.iter().map(|(report, _)| report.verdict);
-        let invalid = verdicts().filter(|verdict| *verdict == Verdict::Invalid).count();
-        // Who might have found something with more time is no less right than who found nothing.
-        if let (0, Some(at)) = (invalid, judged.iter().position(|(report, _)| report.gave_up())) {
-            return judged.swap_remove(at);
-        }
-        if invalid == 0 || invalid == judged.len() {
-            // Who can tell speaks for those who can't.
-            let at = verdicts().position(|verdict| verdict != Verdict::Unknown).unwrap_or(0);
-            return judged.swap_remove(at);
-        }
-        let says = judged.iter().map(|(report, _)| format!("{} says {}", report.checker, report.verdict));
-        let says: Vec<String> = says.collect();
-        let choices: Vec<String> = judged.iter().map(|(report, _)| format!("--model {}", report.checker)).collect();
-        let summary = format!("It depends on what this is: {}. Choose by {}.", says.join(", "), choices.join(" or "));
-        let mut report = Report::unknown("history", Class::Inconclusive, summary);
-        for (one, _) in &judged {
-            let about = models::named(&one.checker).map_or("", |model| model.about());
-            report.explanation.push(format!("{} ({about}) says {}: {}", one.checker, one.verdict, one.summary));
-        }
-        let judgement = Judgement {
-            model: judged.iter().map(|(report, _)| report.checker.as_str()).collect::<Vec<_>>().join(" or "),
-            guess: Some(self.why.clone()),
-            took: judged.iter().map(|(_, judgement)| judgement.took).sum(),
-        };
-        (report, judgement)
-    }
-}
-
-fn capital(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }

@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 
 use duress_checkers::{Class, Report, Verdict};
-use duress_core::history::{Function, Operation, Value};
-use duress_core::history::{Moment, Outcome};
-use duress_formats::Imported;
+use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
 /// The history, if an element was not added where an add answered `false`; else it was there already. `None` where none did.
-pub(super) fn refused_adds(history: &Imported) -> Option<Imported> {
+pub fn refused_adds(history: &Imported) -> Option<Imported> {
     let refused = |o: &Operation| o.op.f == Function::Add && o.result == Some(Value::Bool(false));
     history.operations.iter().any(refused).then(|| {
         let mut history = history.clone();
@@ -21,7 +19,7 @@ pub(super) fn refused_adds(history: &Imported) -> Option<Imported> {
 }
 
 /// Whether some drain gives elements in another order than that in which they were enqueued.
-pub(super) fn drains_out_of_order(history: &Imported) -> bool {
+pub fn drains_out_of_order(history: &Imported) -> bool {
     let mut drains = history.operations.iter().filter(|operation| operation.op.f == Function::Drain).peekable();
     if drains.peek().is_none() {
         return false;
@@ -47,7 +45,7 @@ pub(super) fn drains_out_of_order(history: &Imported) -> bool {
 }
 
 /// The report, unless the verdict is another one if something is so.
-pub(super) fn unless(report: Report, what: &str, verdict: Verdict) -> Report {
+pub fn unless(report: Report, what: &str, verdict: Verdict) -> Report {
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;
     }

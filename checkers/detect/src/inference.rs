@@ -1,0 +1,69 @@
+//! Chooses the models that fit the operations of a history.
+
+use duress_checkers::{Initial, Judge, Settings, models};
+use duress_core::history::Imported;
+
+use crate::capabilities::checks_levels;
+use crate::declared;
+use crate::features::Look;
+
+/// What a history may be judged against.
+pub struct Guess {
+    /// The models that fit, the likeliest first.
+    pub models: Vec<&'static dyn Judge>,
+    /// Why.
+    pub why: String,
+    /// Nothing in it can show what the object holds.
+    pub silent: bool,
+}
+
+impl Guess {
+    /// The models that fit and why, or what the user has to choose from.
+    pub fn of(history: &Imported) -> Result<Guess, String> {
+        if history.operations.is_empty() {
+            return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });
+        }
+        if let Some(model) = declared::model(history).and_then(models::named) {
+            return Ok(Guess { models: vec![model], why: "the file names its model".into(), silent: false });
+        }
+        let look = Look::at(history);
+        if look.says_nothing() {
+            return Ok(Guess { models: Vec::new(), why: String::new(), silent: true });
+        }
+        let (kinds, why) = look.candidates();
+        let models: Vec<_> = kinds.iter().filter_map(|kind| kind.iter().find_map(|name| models::named(name))).collect();
+        if models.is_empty() {
+            let functions: Vec<&str> = look.functions.iter().copied().take(10).collect();
+            let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
+            return Err(format!(
+                "no model is known for operations such as {}; choose one by --model: {}",
+                functions.join(", "),
+                names.join(", ")
+            ));
+        }
+        Ok(Guess { models, why: why.to_string(), silent: false })
+    }
+
+    /// Adapts the guess to what the command line says about the history: its initial state, its isolation level, or
+    /// the permits of its locks.
+    pub fn given(mut self, settings: &Settings) -> Guess {
+        let Settings { initial, isolation, permits, .. } = settings;
+        if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.heeds(initial)) {
+            self.models.retain(|model| model.heeds(initial));
+        }
+        if !isolation.is_empty() && !self.models.iter().any(|model| checks_levels(*model, *isolation)) {
+            self.replace(&["multi-register", "long-fork"], "rw-register");
+        }
+        if permits.is_some() {
+            self.replace(&["mutex"], "semaphore");
+        }
+        self
+    }
+
+    /// Makes `by` the only model if one of `any` was guessed.
+    fn replace(&mut self, any: &[&str], by: &str) {
+        if self.models.iter().any(|model| any.contains(&model.name())) {
+            self.models = models::named(by).into_iter().collect();
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The sources of a history, and reading from them.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use duress_core::history::packed::{Compact, Outline};
+use duress_core::history::{Account, Conventions, Format, Imported, Operation};
+use duress_formats::compact::{self, Reopen};
+use duress_formats::{Order, ReadError, merge, open_directory};
+
+use crate::{Error, Location, ReadOptions, applicable, locate};
+
+/// The source of a history. Text may be in any supported format, and may be compressed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Input {
+    /// A file, a Duress run directory, a Jepsen store, or a directory with one file per client.
+    Path(PathBuf),
+    /// Standard input.
+    Stdin,
+    /// The contents of a history file.
+    Bytes(Arc<[u8]>),
+    /// Operations in memory, in the order of their invocations. The indices of their moments define real-time order.
+    History(Arc<Compact>),
+    /// The logs of several clients, to be merged by their timestamps.
+    Merged(Vec<Input>),
+}
+
+impl From<PathBuf> for Input {
+    fn from(path: PathBuf) -> Input {
+        Input::Path(path)
+    }
+}
+
+impl From<&Path> for Input {
+    fn from(path: &Path) -> Input {
+        Input::Path(path.into())
+    }
+}
+
+impl From<Vec<u8>> for Input {
+    fn from(bytes: Vec<u8>) -> Input {
+        Input::Bytes(bytes.into())
+    }
+}
+
+impl From<&[u8]> for Input {
+    fn from(bytes: &[u8]) -> Input {
+        Input::Bytes(bytes.into())
+    }
+}
+
+impl From<Imported> for Input {
+    fn from(history: Imported) -> Input {
+        Input::History(Arc::new(history.into()))
+    }
+}
+
+impl From<Vec<Operation>> for Input {
+    fn from(operations: Vec<Operation>) -> Input {
+        history_of(operations).into()
+    }
+}
+
+/// A history with only these operations, in which a nil read means "unset" and a failure carries no information.
+pub(crate) fn history_of(operations: Vec<Operation>) -> Imported {
+    let last = operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked).index).max();
+    Imported {
+        format: Format::Json,
+        conventions: Conventions::OWN,
+        operations,
+        nemesis: Vec::new(),
+        entries: last.map_or(0, |last| last.saturating_add(1)),
+        independent: false,
+        events: Vec::new(),
+        truncated: false,
+        account: Account::default(),
+    }
+}
+
+/// A history that was read.
+#[derive(Debug)]
+pub struct ReadHistory<H = Imported> {
+    /// The name by which reports refer to the input.
+    pub name: String,
+    /// The history.
+    pub history: H,
+    /// The length of the input in bytes, if known.
+    pub bytes: Option<u64>,
+    /// The time spent reading.
+    pub took: Duration,
+}
+
+impl Input {
+    /// The Duress run directory that this input refers to, if any.
+    pub fn run_directory(&self) -> Option<PathBuf> {
+        let Input::Path(path) = self else { return None };
+        let Ok(Location::Run(directory)) = locate(path) else { return None };
+        Some(directory)
+    }
+
+    /// The name by which reports refer to the input.
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Input::Path(path) => {
+                locate(path).map_or_else(|_| path.clone(), Location::into_history_path).display().to_string()
+            }
+            Input::Stdin => "standard input".into(),
+            Input::Bytes(_) | Input::History(_) => "history".into(),
+            Input::Merged(inputs) => inputs.iter().map(Input::name).collect::<Vec<_>>().join(", "),
+        }
+    }
+
+    /// Reads the history and expands all its operations.
+    ///
+    /// # Errors
+    /// If the input is unreadable or malformed, or an option does not apply to its format.
+    pub fn read(&self, reading: &ReadOptions) -> Result<ReadHistory, Error> {
+        let ReadHistory { name, history, bytes, took } = self.read_compact(reading)?;
+        let history = Arc::try_unwrap(history).map_or_else(|shared| shared.expanded().clone(), Compact::into_expanded);
+        Ok(ReadHistory { name, history, bytes, took })
+    }
+
+    pub(crate) fn read_compact(&self, reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+        match self {
+            Input::Path(path) => read_path(&locate(path)?.into_history_path(), reading),
+            Input::Stdin => read_text(&self.name(), &|| Ok(Box::new(io::stdin().lock())), None, reading),
+            Input::Bytes(bytes) => {
+                read_text(&self.name(), &|| Ok(Box::new(&bytes[..])), Some(bytes.len() as u64), reading)
+            }
+            Input::History(history) => {
+                applicable::require_obeyed_in_memory(reading, history.sample())?;
+                require_ordered(history)?;
+                Ok(ReadHistory { name: self.name(), history: history.clone(), bytes: None, took: Duration::ZERO })
+            }
+            Input::Merged(inputs) => read_merged(inputs, reading),
+        }
+    }
+}
+
+fn read_path(path: &Path, reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+    let name = path.display().to_string();
+    let open = || -> io::Result<Box<dyn Read>> {
+        if path.is_dir() {
+            return open_directory(path, reading.max_bytes);
+        }
+        Ok(Box::new(File::open(path).map_err(|error| io::Error::other(format!("{name}: {error}")))?))
+    };
+    let file = path.metadata().ok().filter(|metadata| metadata.is_file());
+    read_text(&name, &open, file.map(|metadata| metadata.len()), reading)
+}
+
+/// An input without a `length`, such as a pipe, is opened only once.
+fn read_text(
+    name: &str,
+    open: Reopen<'_>,
+    length: Option<u64>,
+    reading: &ReadOptions,
+) -> Result<ReadHistory<Arc<Compact>>, Error> {
+    let start = Instant::now();
+    let from = open().map_err(|error| Error::Usage(format!("can't read {error}")))?;
+    let history = compact::read(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
+    applicable::require_obeyed_by_reader(reading, name, history.sample().format)?;
+    let bytes = length.filter(|length| *length > 0);
+    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, took: start.elapsed() })
+}
+
+/// Reads several histories and merges them in the order of their times.
+fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Arc<Compact>>, Error> {
+    if reading.order == Order::Text {
+        let message = "several histories can only be put in order by their times: leave --order text out";
+        return Err(Error::Usage(message.to_string()));
+    }
+    let start = Instant::now();
+    // Each by itself is read as it stands.
+    let each = ReadOptions { order: Order::Text, ..reading.clone() };
+    let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
+    for input in inputs {
+        let read = input.read(&each)?;
+        bytes = bytes.zip(read.bytes).map(|(sum, more)| sum + more);
+        names.push(read.name.clone());
+        histories.push((read.name, read.history));
+    }
+    let history = Arc::new(merge(histories).map_err(Error::Usage)?.into());
+    Ok(ReadHistory { name: names.join(", "), history, bytes, took: start.elapsed() })
+}
+
+/// Verifies the order that readers guarantee and checkers rely on.
+fn require_ordered(history: &Compact) -> Result<(), Error> {
+    let mut previous = None;
+    for at in 0..history.counts().operations {
+        let Outline { invoked, completed, .. } = history.outline(at);
+        if previous.replace(invoked.index) >= Some(invoked.index) {
+            return Err(Error::Usage(format!("operation {at} must be invoked after operation {}", at - 1)));
+        }
+        if completed.is_some_and(|completed| completed.index <= invoked.index) {
+            return Err(Error::Usage(format!("operation {at} must complete after its invocation")));
+        }
+    }
+    Ok(())
+}
+
+fn unreadable(name: &str, error: &ReadError) -> Error {
+    match error.line {
+        0 => Error::Usage(format!("{name}: {}", error.message)),
+        _ => Error::Usage(format!("{name}:{}:{}: {}", error.line, error.column, error.message)),
+    }
+}

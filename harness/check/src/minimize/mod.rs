@@ -1,0 +1,157 @@
+//! Minimizes an invalid history.
+
+mod reduction;
+mod rename;
+
+use std::time::Duration;
+
+use duress_checkers::Verdict;
+use duress_core::history::Imported;
+use duress_detect::Guess;
+
+use self::reduction::{Reduction, judged};
+use self::rename::renamed;
+use crate::driver::unfinished;
+use crate::{Error, Model};
+
+/// The options of [`minimize`].
+#[derive(Clone, Debug)]
+pub struct MinimizeOptions {
+    /// The model that the history violates. If `None`, it is inferred.
+    pub model: Option<Model>,
+    /// The time limit for the search, and for each check before and after it.
+    pub time: Duration,
+    /// Whether to keep the original values instead of replacing them with small numbers and letters.
+    pub keep_values: bool,
+}
+
+impl Default for MinimizeOptions {
+    fn default() -> Self {
+        MinimizeOptions { model: None, time: Duration::from_secs(60), keep_values: false }
+    }
+}
+
+/// The result of [`minimize`].
+#[derive(Debug)]
+pub struct Minimized {
+    /// The name of the model that was used.
+    pub model: &'static str,
+    /// The verdict on the whole history.
+    pub verdict: Verdict,
+    /// Present if and only if the verdict is invalid.
+    pub counterexample: Option<Counterexample>,
+}
+
+/// A part of a history that is still invalid.
+#[derive(Debug)]
+pub struct Counterexample {
+    /// The remaining operations.
+    pub history: Imported,
+    /// Whether the search finished within its time limit.
+    pub complete: bool,
+    /// The number of candidates that were checked.
+    pub tries: u64,
+}
+
+/// Checks a history and, if it is invalid, removes the operations that the violation does not need.
+///
+/// # Errors
+/// If no model is given and none can be inferred.
+pub fn minimize(history: &Imported, options: &MinimizeOptions) -> Result<Minimized, Error> {
+    let (model, verdict) = choose_model(history, options)?;
+    let verdict = unfinished(history).map_or(verdict, |report| verdict.merge(report.verdict));
+    let counterexample = (verdict == Verdict::Invalid).then(|| {
+        let mut reduction = Reduction::new(&model, history, options.time);
+        let complete = reduction.all();
+        let reduced = reduction.history();
+        let renamed = (reduction.opaque && !options.keep_values).then(|| renamed(&reduced));
+        let renamed = renamed.filter(|renamed| judged(&model, renamed, options.time) == Verdict::Invalid);
+        Counterexample { history: renamed.unwrap_or(reduced), complete, tries: reduction.tries }
+    });
+    Ok(Minimized { model: model.name(), verdict, counterexample })
+}
+
+/// The first candidate model that the history violates, or else the first candidate.
+fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model, Verdict), Error> {
+    let candidates = match &options.model {
+        Some(model) => vec![model.clone()],
+        None => Guess::of(history).map_err(Error::Usage)?.models.into_iter().map(Model::built_in).collect(),
+    };
+    let mut first = None;
+    for model in candidates {
+        let verdict = judged(&model, history, options.time);
+        if verdict == Verdict::Invalid {
+            return Ok((model, verdict));
+        }
+        first.get_or_insert((model, verdict));
+    }
+    first.ok_or_else(|| Error::Usage("there is nothing to judge; --model says how".into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_checkers::generate::{self, Request};
+    use duress_core::seed::Seed;
+    use duress_formats::{Options, read};
+
+    use super::*;
+
+    fn reduced(text: &str, name: &str) -> Vec<String> {
+        let history = read(text.as_bytes(), &Options::default()).unwrap();
+        let judge = &Model::named(name).unwrap();
+        let mut work = Reduction::new(judge, &history, Duration::from_secs(60));
+        assert!(work.all());
+        renamed(&work.history())
+            .operations
+            .iter()
+            .map(|o| format!("{} {:?}", o.op, o.result.as_ref().map(ToString::to_string)))
+            .collect()
+    }
+
+    fn line(process: u64, kind: &str, f: &str, value: &str) -> String {
+        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
+    }
+
+    #[test]
+    fn no_step_makes_a_valid_history_invalid() {
+        let others = [("queue", "total-queue"), ("counter", "counter-bounds"), ("register", "sequential")];
+        for (model, judge) in generate::models().into_iter().map(|model| (model, model)).chain(others) {
+            let (judge, time) = (&Model::named(judge).unwrap(), Duration::from_secs(60));
+            let mut valid = 0;
+            for seed in 0..20 {
+                let request = Request { operations: 10 + 2 * seed as u32, failed: 0.05, ..Request::default() };
+                let history = generate::imported(model, Seed(seed), &request).unwrap().history;
+                if judged(judge, &history, time) == Verdict::Valid {
+                    let mut work = Reduction::new(judge, &history, time);
+                    work.all();
+                    assert_eq!(work.history().operations, history.operations, "{} seed {seed}", judge.name());
+                    valid += 1;
+                }
+            }
+            assert!(valid > 0, "{}", judge.name());
+        }
+    }
+
+    #[test]
+    fn what_is_left_is_the_contradiction_and_not_one_that_was_made() {
+        let mut text = String::new();
+        let mut does = |process, f: &str, asked: &str, told: &str| {
+            text.push_str(&line(process, "invoke", f, asked));
+            text.push_str(&line(process, "ok", f, told));
+        };
+        for value in 10..40 {
+            does(0, "write", &value.to_string(), &value.to_string());
+            does(1, "read", "nil", &value.to_string());
+        }
+        // Stale: 39 was there.
+        does(1, "read", "nil", "20");
+        does(1, "read", "nil", "39");
+        let left = reduced(&text, "register");
+        assert_eq!(left.len(), 3, "{left:?}");
+        assert!(
+            left[0].starts_with("write 1") && left[1].starts_with("write 2") && left[2].starts_with("read"),
+            "{left:?}"
+        );
+        assert!(left[2].contains("\"1\""), "the older one was read: {left:?}");
+    }
+}

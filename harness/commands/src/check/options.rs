@@ -1,0 +1,102 @@
+//! The arguments of `duress check` that can affect its results.
+
+use std::time::Duration;
+
+use clap::Args;
+use duress_checkers::Initial;
+use duress_checkers::transactions::{AnomalyName, KeyOrder, Levels};
+
+use super::input::{self, Reading};
+use super::{consistency_model, model};
+use crate::exit::Failure;
+
+// Every option that can affect the results.
+#[derive(Debug, Args)]
+pub(super) struct Options {
+    /// Check against these models [default: the checkers of a run directory's scenario; for a history, guessed
+    /// from the operations]
+    #[arg(long, value_name = "MODEL", value_delimiter = ',')]
+    model: Vec<String>,
+    #[command(flatten)]
+    reading: Reading,
+    /// How long judging may take [default: 60s, or what the run's scenario says]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    budget_time: Option<Duration>,
+    /// How much memory searches may use, such as 512MiB [default: 1GiB, or what the scenario says]
+    #[arg(long, value_name = "SIZE", value_parser = input::size)]
+    budget_memory: Option<u64>,
+    /// Confirm the results of linearizability and isolation checks with an independent verifier
+    #[arg(long)]
+    certify: bool,
+    /// How many permits the semaphore has, for --model semaphore
+    #[arg(long, value_name = "N")]
+    permits: Option<u64>,
+    /// What was there at first: a value such as 0 or '[1 2]', key by key as x=0,y=0 or '{x 0, y 0}', or
+    /// any if nobody knows [default: as the model says, such as nil; any for an excerpt]
+    #[arg(long, value_name = "VALUE", value_parser = |text: &str| text.parse::<Initial>(), allow_negative_numbers = true)]
+    initial: Option<Initial>,
+    #[command(flatten)]
+    isolation: Isolation,
+}
+
+// The requirements on transactions.
+#[derive(Debug, Args)]
+struct Isolation {
+    /// Isolation levels that transactions must satisfy, such as snapshot-isolation or read-committed; all of Elle's
+    /// names are accepted [default: strict-serializable]
+    #[arg(long, alias = "consistency-models", value_name = "LEVEL", value_delimiter = ',', value_parser = consistency_model)]
+    level: Vec<Levels>,
+    /// Anomalies to prohibit in addition to those of --level, such as G-single or G1c-realtime
+    #[arg(long, value_name = "ANOMALY", value_delimiter = ',', value_parser = str::parse::<AnomalyName>)]
+    anomalies: Vec<AnomalyName>,
+    /// Anomalies that do not make the history invalid, such as internal
+    #[arg(long, value_name = "ANOMALY", value_delimiter = ',', value_parser = str::parse::<AnomalyName>)]
+    allow: Vec<AnomalyName>,
+    /// For rw-register: assume that a transaction's write of a key is later than the version it read
+    #[arg(long, conflicts_with = "certify")]
+    wfr_keys: bool,
+    /// For rw-register: assume that each key is sequentially consistent
+    #[arg(long, conflicts_with = "certify")]
+    sequential_keys: bool,
+    /// For rw-register: assume that each key is linearizable
+    #[arg(long, conflicts_with = "certify")]
+    linearizable_keys: bool,
+}
+
+impl Isolation {
+    /// Empty if none of the options was given.
+    fn request(&self) -> Levels {
+        let keys = match self {
+            Isolation { linearizable_keys: true, .. } => KeyOrder::Linearizable,
+            Isolation { sequential_keys: true, .. } => KeyOrder::Sequential,
+            Isolation { wfr_keys: true, .. } => KeyOrder::WritesFollowReads,
+            _ => KeyOrder::Unknown,
+        };
+        let levels = self.level.iter().copied().fold(Levels::default(), Levels::or);
+        let levels = self.anomalies.iter().copied().fold(levels, Levels::prohibiting);
+        self.allow.iter().copied().fold(levels, Levels::allowing).assuming(keys)
+    }
+}
+
+impl Options {
+    /// Converts the arguments to the library's options.
+    pub(super) fn resolve(&self) -> Result<duress_check::Options, Failure> {
+        let Isolation { level, anomalies, .. } = &self.isolation;
+        let is_none = |level: &Levels| Some(*level) == Levels::named("none");
+        if !level.is_empty() && level.iter().all(is_none) && anomalies.is_empty() {
+            return Err(Failure::Usage(
+                "--level none checks nothing by itself; add --anomalies or name a level".into(),
+            ));
+        }
+        Ok(duress_check::Options {
+            models: self.model.iter().map(|name| model(name)).collect::<Result<_, _>>()?,
+            reading: self.reading.options(),
+            budget_time: self.budget_time,
+            budget_memory: self.budget_memory,
+            certify: self.certify,
+            permits: self.permits,
+            initial: self.initial.clone(),
+            isolation: self.isolation.request(),
+        })
+    }
+}
