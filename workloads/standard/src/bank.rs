@@ -10,9 +10,10 @@ use duress_checkers::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem};
 use duress_core::seed::Seed;
+use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
 
+use crate::judged_by;
 use crate::keyed::{MIX, check_mix, drawn};
-use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),

@@ -6,8 +6,9 @@ use duress_checkers::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Usual};
 use duress_core::seed::Seed;
+use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
 
-use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by, set};
+use crate::{judged_by, set};
 
 // Every read returns every element, so the history grows with the square of the rate.
 static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(100.0), ..Opt::rate() }, Opt::ops()];

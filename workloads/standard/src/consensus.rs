@@ -4,10 +4,11 @@ use duress_checkers::Judge;
 use duress_core::history::{Function, Op};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::{Decision, Seed};
+use duress_workload_api::{Generator, Size, Workload};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::judged_by;
 use crate::keyed::{Keyed, OWN, Thing};
-use crate::{Generator, Size, Workload, judged_by};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),

@@ -6,9 +6,10 @@ use duress_checkers::Judge;
 use duress_core::history::{Completion, Function, Op};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
+use duress_workload_api::{Generator, Next, Size, Slot, Workload};
 use smol_str::format_smolstr;
 
-use crate::{Generator, Next, Size, Slot, Workload, judged_by};
+use crate::judged_by;
 
 static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt::rate(), Opt::ops()];
 

@@ -6,8 +6,7 @@ use duress_checkers::Judge;
 use duress_core::history::Completion;
 use duress_core::plugin::{Facts, Opt, Opts, Problem};
 use duress_core::seed::Seed;
-
-use crate::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Size, Slot, Workload};
 
 static OPTIONS: &[Opt] = &[Opt::concurrency()];
 

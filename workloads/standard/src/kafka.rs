@@ -12,8 +12,9 @@ use duress_checkers::kafka_read_back::KafkaReadBack;
 use duress_core::history::{Completion, Function, Op, Outcome, Process, Value};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::Seed;
+use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
 
-use crate::{FinalOp, Generator, Next, Size, Slot, Workload, judged_by};
+use crate::judged_by;
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),

@@ -10,8 +10,7 @@ use std::time::Duration;
 use duress_core::history::{Completion, Op, Outcome};
 use duress_core::plugin::{Kind, Opts, Problem};
 use duress_core::seed::{Decision, Seed};
-
-use crate::{FinalOp, Generator, Next, Size, Slot};
+use duress_workload_api::{FinalOp, Generator, Next, Size, Slot};
 
 /// What kind of thing, and what is done with one.
 pub(crate) trait Thing: Send {

@@ -17,9 +17,10 @@ use duress_checkers::mutex::{LockOp, MutualExclusion};
 use duress_core::history::{Completion, Outcome, Process};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::Seed;
+use duress_workload_api::{Generator, Next, Size, Slot, Small, Workload};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::{Generator, Next, Size, Slot, Small, Workload, small};
+use crate::model_check;
 
 /// What can be chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +143,7 @@ impl Workload for Plug {
                     "release" => LockOp::Release { token: last.as_u64().unwrap_or_default() },
                     _ => LockOp::Acquire { lease_ms: 1_000 },
                 };
-                op.on(small::THING)
+                op.on(model_check::THING)
             },
             promise: "each grant's token is greater than those before it",
             broken: "The tokens don't grow",

@@ -7,9 +7,10 @@ use duress_checkers::Judge;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};
+use duress_workload_api::{Generator, Size, Workload};
 
+use crate::judged_by;
 use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix, drawn};
-use crate::{Generator, Size, Workload, judged_by};
 
 static OPTIONS: &[Opt] = &[
     Opt::concurrency(),

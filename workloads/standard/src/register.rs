@@ -6,10 +6,11 @@ use duress_checkers::register::{self, RegisterOp};
 use duress_core::history::{Completion, Op, Outcome, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Setting};
 use duress_core::seed::{Decision, Seed};
+use duress_workload_api::{Generator, PROBES, Size, Small, Workload};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::keyed::{Keyed, OWN, Thing, check_mix, drawn};
-use crate::{Generator, PROBES, Size, Small, Workload, small};
+use crate::model_check;
 
 /// How often each kind of operation is chosen, relative to the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -133,14 +134,14 @@ impl Workload for Plug {
             names: &["read", "write", "cas"],
             usual: ["write", "read"],
             op: |name, number, _| {
-                let value = Value::Text(small::letter(number));
+                let value = Value::Text(model_check::letter(number));
                 let op = match name {
                     "write" => RegisterOp::Write(value),
                     // Only the first one succeeds.
                     "cas" => RegisterOp::Cas { from: Value::Nil, to: value },
                     _ => RegisterOp::Read,
                 };
-                op.on(small::THING)
+                op.on(model_check::THING)
             },
             promise: "what clients are told is linearizable",
             broken: "No order of the operations explains what clients saw",

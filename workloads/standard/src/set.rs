@@ -6,8 +6,7 @@ use duress_checkers::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Usual};
 use duress_core::seed::Seed;
-
-use crate::{FinalOp, Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
 
 static OPTIONS: &[Opt] = &[Opt::concurrency(), Opt { usual: Usual::Number(300.0), ..Opt::rate() }, Opt::ops()];
 

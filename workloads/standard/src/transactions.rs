@@ -10,10 +10,10 @@ use duress_checkers::transactions::{Kind, Level};
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Chosen};
 use duress_core::seed::{Decision, Seed};
+use duress_workload_api::{Generator, Size, Workload};
 
 use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix};
 use crate::multi_register::{Groups, step};
-use crate::{Generator, Size, Workload};
 
 /// What a target promises is what it is judged by.
 const PROMISED: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {

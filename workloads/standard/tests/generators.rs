@@ -8,7 +8,8 @@ use std::time::Duration;
 use asked::{Asked, asked};
 use duress_core::history::{Completion, Op, Outcome, Process, Value};
 use duress_core::seed::Seed;
-use duress_standard_workloads::{Chosen, FinalOp, Generator, Next, Size, Slot, lock, register, set};
+use duress_standard_workloads::{lock, register, set};
+use duress_workload_api::{Chosen, FinalOp, Generator, Next, Size, Slot};
 use proptest::prelude::*;
 
 /// One operation as a run saw it.

@@ -12,8 +12,9 @@ use duress_core::history::{
     Completion, Event, EventKind, Header, Host, Invocation, Op, Outcome, Phase, Process, Time, Value,
 };
 use duress_core::seed::Seed;
-use duress_standard_workloads::client::work;
-use duress_standard_workloads::{ALL, Chosen, Next, Size, Slot, lock, set};
+use duress_standard_workloads::{ALL, lock, set};
+use duress_workload_api::client::work;
+use duress_workload_api::{Chosen, Next, Size, Slot};
 use smol_str::SmolStr;
 
 use asked::{Asked, asked};
@@ -166,7 +167,7 @@ fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
 fn truth_is_valid_and_lies_are_found() {
     let hold = Duration::from_millis(400);
     // Isolation levels are judged with histories of their own (`checkers/isolation`).
-    let isolated = |workload: &&&dyn duress_standard_workloads::Workload| {
+    let isolated = |workload: &&&dyn duress_workload_api::Workload| {
         workload.options().iter().any(|option| option.name == duress_checkers::models::transactions::ISOLATION.name)
     };
     for workload in ALL.iter().filter(|workload| !isolated(workload) && workload.name() != "idle") {

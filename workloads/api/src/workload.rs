@@ -1,6 +1,5 @@
-//! The workloads as plugs, and those that there are.
+//! The workload plugin trait, and a workload with its options.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use duress_checkers::Judge;
@@ -10,33 +9,7 @@ use duress_core::seed::Seed;
 use smol_str::format_smolstr;
 
 use crate::limit::{OpLimit, Stagger, TimeLimit};
-use crate::{
-    Generator, Small, append_log, bank, broadcast, consensus, counter, echo, idle, kafka, lock, multi_register,
-    pn_counter, queue, register, set, set_removes, transactions, unique_ids,
-};
-
-/// Every workload. What is meant by no name comes first.
-pub static ALL: &[&'static dyn Workload] = &[
-    &register::Plug,
-    &lock::Plug,
-    &set::Plug,
-    &counter::Plug,
-    &queue::Plug,
-    &append_log::Plug,
-    &set_removes::Plug,
-    &bank::Plug,
-    &unique_ids::Plug,
-    &multi_register::Plug,
-    &transactions::Plug::Lists,
-    &transactions::Plug::Registers,
-    &transactions::Plug::Skewed,
-    &pn_counter::Plug,
-    &kafka::Plug,
-    &echo::Plug,
-    &consensus::Plug,
-    &broadcast::Plug,
-    &idle::Plug,
-];
+use crate::{Generator, Small};
 
 /// What the harness asks to see whether a node serves: the operation that the target names for it,
 /// about a thing of its own each time.
@@ -74,24 +47,6 @@ pub struct Size {
     pub concurrency: usize,
     /// How long operations are invoked.
     pub time: Duration,
-}
-
-/// The workload of this name.
-pub fn named(name: &str) -> Option<&'static dyn Workload> {
-    ALL.iter().copied().find(|workload| workload.name() == name)
-}
-
-/// Judges by their names, which must be those of [`duress_checkers::all`].
-pub fn judged_by(names: &[&str]) -> Vec<Box<dyn Judge>> {
-    let judge = |name: &&str| duress_checkers::named(name).unwrap_or_else(|| panic!("there is no judge {name}"));
-    names.iter().map(|name| Box::new(judge(name)) as Box<dyn Judge>).collect()
-}
-
-/// All workloads as the core knows them.
-pub fn plugs() -> &'static [&'static dyn duress_core::plugin::Workload] {
-    static PLUGS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> =
-        LazyLock::new(|| ALL.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload).collect());
-    &PLUGS
 }
 
 /// A workload with its options.

@@ -3,7 +3,6 @@
 
 use duress_checkers::Judge;
 use duress_core::history::{Op, Value};
-use smol_str::{SmolStr, format_smolstr};
 
 /// A workload in miniature. Everything is about one thing: one register, one lock.
 #[derive(Clone, Copy)]
@@ -21,13 +20,4 @@ pub struct Small {
     pub broken: &'static str,
     /// Tells whether it is. Operations are hours apart, so that a lease is no excuse.
     pub judge: &'static dyn Judge,
-}
-
-/// The thing that everything is about.
-pub(crate) const THING: &str = "x";
-
-/// A value that no other operation has: a letter, as long as there are some.
-pub(crate) fn letter(number: usize) -> SmolStr {
-    let letter = char::from(b'a' + (number % 26) as u8);
-    if number < 26 { format_smolstr!("{letter}") } else { format_smolstr!("{letter}{}", number / 26) }
 }
