@@ -82,6 +82,11 @@ pub trait AsMachines: Send + Sync {
 
     /// The same machines for the simulated world.
     fn simulated(&self) -> Box<dyn Simulated>;
+
+    /// Whether the machines can be copied, as the `adversary` fault requires.
+    fn is_cloneable(&self) -> bool {
+        true
+    }
 }
 
 /// Machines for the simulated world, of one target in any configuration. What one run needed, the next

@@ -14,6 +14,6 @@ mod machines;
 mod programs;
 
 pub use capabilities::{AsMachines, Kit, NotModelCheckable, Simulated, Start};
-pub use machines::Machines;
+pub use machines::{Machines, OpaqueMachines};
 #[cfg(feature = "runtime")]
 pub use programs::{AsPrograms, Hosts, Image, Notice, Place, Program, Said};

@@ -12,22 +12,32 @@ use duress_model_check::Nodes;
 #[cfg(feature = "runtime")]
 use duress_runtime::{NodeConfig, NodeError};
 use duress_sim::{Clients, Fleet, Typed};
-use duress_target_api::Protocol;
+use duress_target_api::{CloneFn, ModelCheckable, Protocol};
 
+#[cfg(feature = "model-check")]
+use crate::capabilities::NotModelCheckable;
 use crate::capabilities::{AsMachines, Kit, Simulated};
 
 /// The kit of a machine that is a target.
 pub struct Machines<P>(PhantomData<fn() -> P>);
 
 impl<P> Machines<P> {
-    /// The kit of `P`.
+    /// Registers `P`, which must be [`ModelCheckable`].
     #[expect(clippy::new_without_default, reason = "kits are statics")]
     pub const fn new() -> Machines<P> {
         Machines(PhantomData)
     }
+
+    /// Registers a [`Protocol`] that need not be `Clone`, `Debug`, `Eq`, `Hash` or `Sync`.
+    ///
+    /// The target runs in the simulator and as real processes. Model checking and the `adversary` fault are
+    /// unavailable, because both copy the machine.
+    pub const fn without_model_checking() -> OpaqueMachines<P> {
+        OpaqueMachines(PhantomData)
+    }
 }
 
-impl<P: Protocol> Kit for Machines<P> {
+impl<P: ModelCheckable> Kit for Machines<P> {
     fn target(&self) -> &'static dyn Target {
         P::target()
     }
@@ -37,14 +47,14 @@ impl<P: Protocol> Kit for Machines<P> {
     }
 }
 
-impl<P: Protocol> AsMachines for Machines<P> {
+impl<P: ModelCheckable> AsMachines for Machines<P> {
     fn config(&self, options: &Opts, seed: u64) -> serde_json::Value {
-        serde_json::to_value(P::config(options, seed)).expect("a configuration is plain data")
+        config_json::<P>(options, seed)
     }
 
     #[cfg(feature = "runtime")]
     fn run_node(&self, config: NodeConfig, control: Option<UnixStream>) -> Result<(), NodeError> {
-        duress_runtime::run_node::<P>(config, control)
+        duress_runtime::run_node(config, control, Some(P::clone))
     }
 
     #[cfg(feature = "model-check")]
@@ -53,22 +63,71 @@ impl<P: Protocol> AsMachines for Machines<P> {
     }
 
     fn simulated(&self) -> Box<dyn Simulated> {
-        Box::new(Fleets::<P>(None))
+        Box::new(Fleets { last: None, clone: Some(P::clone) })
     }
 }
 
+/// The adapter for a machine whose state cannot be copied or compared. See [`Machines::without_model_checking`].
+pub struct OpaqueMachines<P>(PhantomData<fn() -> P>);
+
+impl<P: Protocol> Kit for OpaqueMachines<P> {
+    fn target(&self) -> &'static dyn Target {
+        P::target()
+    }
+
+    fn machines(&self) -> Option<&dyn AsMachines> {
+        Some(self)
+    }
+}
+
+impl<P: Protocol> AsMachines for OpaqueMachines<P> {
+    fn config(&self, options: &Opts, seed: u64) -> serde_json::Value {
+        config_json::<P>(options, seed)
+    }
+
+    #[cfg(feature = "runtime")]
+    fn run_node(&self, config: NodeConfig, control: Option<UnixStream>) -> Result<(), NodeError> {
+        duress_runtime::run_node::<P>(config, control, None)
+    }
+
+    #[cfg(feature = "model-check")]
+    fn explored(&self, options: &Opts, facts: &Facts, seed: u64) -> Box<dyn Nodes> {
+        self.try_explored(options, facts, seed).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    #[cfg(feature = "model-check")]
+    fn try_explored(&self, _: &Opts, _: &Facts, _: u64) -> Result<Box<dyn Nodes>, NotModelCheckable> {
+        Err(NotModelCheckable { target: P::target().name() })
+    }
+
+    fn simulated(&self) -> Box<dyn Simulated> {
+        Box::new(Fleets::<P> { last: None, clone: None })
+    }
+
+    fn is_cloneable(&self) -> bool {
+        false
+    }
+}
+
+fn config_json<P: Protocol>(options: &Opts, seed: u64) -> serde_json::Value {
+    serde_json::to_value(P::config(options, seed)).expect("a configuration is plain data")
+}
+
 /// The fleet of the last run, for the next.
-struct Fleets<P: Protocol>(Option<Typed<P, Clients>>);
+struct Fleets<P: Protocol> {
+    last: Option<Typed<P, Clients>>,
+    clone: CloneFn<P>,
+}
 
 impl<P: Protocol> Simulated for Fleets<P> {
     fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn Fleet {
         let config = P::config(options, seed);
-        match &mut self.0 {
+        match &mut self.last {
             Some(fleet) => {
                 fleet.configure(config, clients);
                 fleet
             }
-            empty => empty.insert(Typed::new(config, clients)),
+            empty => empty.insert(Typed::with_clone_fn(config, clients, self.clone)),
         }
     }
 }

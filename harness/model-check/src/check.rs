@@ -10,10 +10,10 @@ use duress_workloads::Small;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::bounds::Bounds;
+use crate::cluster::Cluster;
+use crate::counterexample::{Story, tell};
 use crate::model::{AGREEMENT, Checked, ONE_LEADER, is_failure};
 use crate::nodes::Nodes;
-use crate::step::Cluster;
-use crate::story::{Story, tell};
 
 /// What an exploration found.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@
 //! doing nothing: a node leads some time, and all operations succeed some time.
 //!
 //! **Machines** are [`Nodes`]: [`Machines`] makes them of any
-//! [`Protocol`](duress_target_api::Protocol), which may say by
+//! [`ModelCheckable`](duress_target_api::ModelCheckable) protocol, which may say by
 //! [`Explored`](duress_target_api::Explored) how it makes for fewer states.
 //!
 //! **What is abstracted away**
@@ -33,20 +33,23 @@
 //! - The bounds of [`Bounds`], among them that of terms, without which leaders could duel for
 //!   ever.
 
+mod actions;
 mod bounds;
 mod check;
+mod cluster;
+mod counterexample;
+mod describe;
 mod history;
 mod model;
 mod nodes;
 mod state;
-mod step;
-mod story;
-mod turn;
-mod words;
+mod transition;
+mod typed;
 
 pub use duress_workloads::Small;
 
 pub use bounds::Bounds;
 pub use check::{Outcome, Progress, Search, Stopped, check, explore};
-pub use nodes::{Given, Machines, Node, Nodes, Part, Spoken, Turned};
-pub use story::{Place, Step, Story};
+pub use counterexample::{Place, Step, Story};
+pub use nodes::{Given, Node, Nodes, Part, Spoken, Turned};
+pub use typed::Machines;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use duress_target_api::NodeId;
 use stateright::{Expectation, Model, Property};
 
+use crate::cluster::{Action, Cluster};
 use crate::state::State;
-use crate::step::{Action, Cluster};
 
 /// No two nodes ever led in the same term.
 pub(crate) const ONE_LEADER: &str = "at most one node leads in a term";

@@ -1,6 +1,6 @@
 //! Nodes as an exploration sees them: values whose meaning only their own machine knows, and which
 //! everybody can compare, hash and show. So what explores is the same for all machines and compiled
-//! once; what is compiled for each is in this file.
+//! once; what is compiled for each is in `typed`.
 
 use std::any::Any;
 use std::collections::hash_map::DefaultHasher;
@@ -11,9 +11,7 @@ use std::time::Duration;
 
 use duress_core::history::Op;
 use duress_core::plugin::Facts;
-use duress_target_api::{
-    Asker, Effect, Effects, Explored, Input, NodeId, Pace, Protocol, Reading, Reply, RequestId, Status,
-};
+use duress_target_api::{Asker, NodeId, Pace, Reading, Reply, RequestId, Status};
 
 /// A value of one machine's, with its hash; cheap to clone.
 #[derive(Clone)]
@@ -32,16 +30,39 @@ impl<T: Any + Eq + fmt::Debug + Send + Sync> Held for T {
     }
 }
 
-impl Part {
-    fn new<T: Any + Eq + Hash + fmt::Debug + Send + Sync>(value: T) -> Part {
-        // Its keys are fixed: the same in every run.
+/// Computes the same hash as [`DefaultHasher`], whose keys are fixed, without inlining SipHash into every field of
+/// every machine.
+struct BufferedHasher(Vec<u8>);
+
+impl BufferedHasher {
+    fn new() -> Self {
+        BufferedHasher(Vec::with_capacity(1024))
+    }
+}
+
+impl Hasher for BufferedHasher {
+    #[inline(never)]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    #[inline(never)]
+    fn finish(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
+        hasher.write(&self.0);
+        hasher.finish()
+    }
+}
+
+impl Part {
+    pub(crate) fn new<T: Any + Eq + Hash + fmt::Debug + Send + Sync>(value: T) -> Part {
+        let mut hasher = BufferedHasher::new();
         value.hash(&mut hasher);
         Part { hash: hasher.finish(), held: Arc::new(value) }
     }
 
     /// The value. Parts of one exploration are all of one machine's.
-    fn get<T: Any>(&self) -> &T {
+    pub(crate) fn get<T: Any>(&self) -> &T {
         let held: &dyn Any = &*self.held;
         held.downcast_ref().expect("a part of this machine's")
     }
@@ -75,7 +96,7 @@ impl fmt::Debug for Part {
 /// A node: its machine, its timers and its disk.
 #[derive(Clone)]
 pub struct Node {
-    whole: Part,
+    pub(crate) whole: Part,
     /// What it says of itself.
     pub(crate) status: Status,
     /// When each timer that is set runs out, in the timers' order.
@@ -194,165 +215,16 @@ pub trait Nodes: Send + Sync {
     fn timer_words(&self, node: &Node, timer: usize, pace: Pace) -> String;
 }
 
-/// [`Nodes`] of any [`Protocol`].
-pub struct Machines<P: Protocol> {
-    config: P::Config,
-    facts: Facts,
-    explored: Explored<P>,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl<P: Protocol> Machines<P> {
-    /// Those of a configuration, which has these facts.
-    pub fn new(config: &P::Config, facts: &Facts) -> Machines<P> {
-        let explored = P::explored();
-        Machines { config: (explored.tamed)(config), facts: facts.clone(), explored }
-    }
-}
-
-/// A change of the log.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Write<R> {
-    Append(R),
-    Rewrite(Vec<R>),
-}
-
-/// All of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Whole<P: Protocol> {
-    machine: P,
-    /// Each timer that is set, in their order, and when it runs out.
-    timers: Vec<(P::Timer, Duration)>,
-    /// What a crash leaves.
-    log: Vec<P::Record>,
-    /// What of this life a crash may take, oldest first.
-    unsynced: Vec<Write<P::Record>>,
-    /// Counts the writes of this life.
-    written: u64,
-    /// How many of them the machine wants to be durable.
-    asked: u64,
-    /// How many of them are.
-    durable: u64,
-}
-
-impl<P: Protocol> Whole<P> {
-    /// Puts the oldest writes on disk, down to what remains.
-    fn reach_disk(&mut self, count: usize) {
-        for write in self.unsynced.drain(..count) {
-            match write {
-                Write::Append(record) => self.log.push(record),
-                Write::Rewrite(records) => self.log = records,
-            }
-        }
-    }
-
-    fn timer(&self, place: usize) -> Option<P::Timer> {
-        self.timers.get(place).map(|(timer, _)| *timer)
-    }
-
-    fn set(&mut self, timer: P::Timer, at: Option<Duration>) {
-        self.timers.retain(|(other, _)| *other != timer);
-        if let Some(at) = at {
-            let place = self.timers.partition_point(|(other, _)| *other < timer);
-            self.timers.insert(place, (timer, at));
-        }
-    }
-
-    fn seen_at(self, now: Reading) -> Node {
-        Node {
-            status: self.machine.status(now),
-            timers: self.timers.iter().map(|(_, at)| *at).collect(),
-            unsynced: self.unsynced.len(),
-            syncing: self.asked > self.durable,
-            whole: Part::new(self),
-        }
-    }
-}
-
-const NEVER: Reading = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
-
-impl<P: Protocol> Nodes for Machines<P> {
-    fn facts(&self) -> &Facts {
-        &self.facts
-    }
-
-    fn fresh(&self, me: NodeId, left: Option<(&Node, usize)>) -> Node {
-        let log = left.map_or_else(Vec::new, |(node, kept)| {
-            let mut whole = node.whole.get::<Whole<P>>().clone();
-            whole.reach_disk(kept.min(whole.unsynced.len()));
-            whole.log
-        });
-        let machine = P::new(&self.config, me);
-        let (timers, unsynced) = (Vec::new(), Vec::new());
-        Whole { machine, timers, log, unsynced, written: 0, asked: 0, durable: 0 }.seen_at(NEVER)
-    }
-
-    fn input(&self, node: &Node, given: Given<'_>, now: Reading, asked: &dyn Fn(RequestId) -> Op) -> Option<Turned> {
-        let mut whole = node.whole.get::<Whole<P>>().clone();
-        let input = match given {
-            Given::Started => Input::Started { recovered: whole.log.clone() },
-            Given::Message { from, message } => Input::Message { from, message: message.get::<P::Message>().clone() },
-            Given::Timer(place) => {
-                let timer = whole.timer(place)?;
-                whole.set(timer, None);
-                Input::Timer(timer)
-            }
-            Given::Request { id, who, op } => Input::Request { id, request: P::request(who, op)? },
-            Given::Synced => {
-                let count = (whole.asked - whole.durable) as usize;
-                whole.durable = whole.asked;
-                whole.reach_disk(count);
-                Input::Durable { through: whole.durable }
-            }
-            Given::Fenced(node) => Input::Fenced { node },
-        };
-        let before = whole.machine.clone();
-        let mut effects = Effects::default();
-        whole.machine.step(input, now, &mut effects);
-        let changed = !effects.as_slice().is_empty() || whole.machine != before;
-        let mut spoken = Vec::new();
-        for effect in effects.drain() {
-            match effect {
-                Effect::SetTimer { timer, after } => whole.set(timer, Some(now.monotonic + after)),
-                Effect::CancelTimer { timer } => whole.set(timer, None),
-                Effect::Append { record } => {
-                    whole.unsynced.push(Write::Append(record));
-                    whole.written += 1;
-                }
-                Effect::Rewrite { records } => {
-                    whole.unsynced.push(Write::Rewrite(records));
-                    whole.written += 1;
-                }
-                Effect::Sync => whole.asked = whole.written,
-                Effect::Observe(_) => {}
-                Effect::Send { to, message } => spoken.push(Spoken::Send { to, message: Part::new(message) }),
-                Effect::Respond { id, response } => {
-                    spoken.push(Spoken::Respond { id, reply: P::reply(&asked(id), &response) });
-                }
-                Effect::Fence { node } => spoken.push(Spoken::Fence(node)),
-            }
-        }
-        Some(Turned { node: whole.seen_at(now), changed, spoken })
-    }
-
-    fn paces(&self, node: &Node, timer: usize) -> &'static [Pace] {
-        let whole = node.whole.get::<Whole<P>>();
-        whole.timer(timer).map_or(&[], |timer| (self.explored.paces)(&whole.machine, &self.config, timer))
-    }
-
-    fn round(&self, term: u64) -> u64 {
-        (self.explored.round)(&self.config, term)
-    }
-
-    fn wound_up(&self) -> bool {
-        self.explored.wound_up
-    }
-
-    fn message_words(&self, message: &Part) -> String {
-        (self.explored.message)(&self.config, message.get())
-    }
-
-    fn timer_words(&self, node: &Node, timer: usize, pace: Pace) -> String {
-        let whole = node.whole.get::<Whole<P>>();
-        whole.timer(timer).map_or_else(String::new, |timer| (self.explored.timer)(&whole.machine, timer, pace))
+    /// Hashes order the messages in flight, and so determine which counterexample is found first.
+    #[test]
+    fn buffering_does_not_change_the_hash() {
+        let value = (1_u8, "key", Some(2_u16), vec![3_u64; 200], Duration::from_millis(4));
+        let mut hasher = DefaultHasher::new();
+        value.hash(&mut hasher);
+        assert_eq!(Part::new(value).hash, hasher.finish());
     }
 }

@@ -65,9 +65,9 @@ fn node(arguments: &[String]) -> ExitCode {
         config: machine.expect("a configuration is plain data"),
     };
     let end = match mode.as_str() {
-        "paxos" => run_node::<paxos::Paxos>(config, None),
-        "primary-backup" => run_node::<primary_backup::PrimaryBackup>(config, None),
-        _ => run_node::<quorum::Quorum>(config, None),
+        "paxos" => run_node::<paxos::Paxos>(config, None, None),
+        "primary-backup" => run_node::<primary_backup::PrimaryBackup>(config, None, None),
+        _ => run_node::<quorum::Quorum>(config, None, None),
     };
     match end {
         Ok(()) => ExitCode::SUCCESS,

@@ -5,24 +5,24 @@
 //! is woken once per round, so that everything which was there at once shares system calls. The
 //! loop never waits for a disk or a peer. It knows nothing of the protocol.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_core::history::Op;
 use duress_core::seed::Seed;
-use duress_target_api::{Asker, NodeId, Observation, Reading, Reply, RequestId, Status, Tamper};
+use duress_target_api::{Asker, NodeId, Reading, Reply, RequestId, Status, Tamper};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::NodeError;
 use crate::clock;
 use crate::control::Report;
-use crate::disk::{Disk, Progress};
-use crate::member::{Event, Member};
-use crate::transport::{Links, Received};
+use crate::disk::Progress;
+use crate::erased::{Event, Member};
+use crate::outputs::{Outputs, Waiting};
+use crate::transport::Received;
 
 /// How many inputs of each kind one round handles at most, so that no kind starves another.
 const ROUND: usize = 256;
@@ -45,20 +45,6 @@ pub(crate) struct Call {
     pub(crate) who: Asker,
     pub(crate) op: Op,
     pub(crate) reply: oneshot::Sender<Option<Reply>>,
-}
-
-/// A request that the machine has, and where its answer goes.
-#[derive(Debug)]
-pub(crate) struct Waiting {
-    pub(crate) op: Op,
-    reply: oneshot::Sender<Option<Reply>>,
-}
-
-impl Waiting {
-    pub(crate) fn answer(self, reply: Option<Reply>) {
-        // Whoever asked may have hung up.
-        let _ = self.reply.send(reply);
-    }
 }
 
 /// What a node says of itself, and when by its own clocks.
@@ -90,60 +76,6 @@ pub(crate) struct Inputs {
     pub(crate) calls: mpsc::Receiver<Call>,
     pub(crate) wishes: mpsc::Receiver<Wish>,
     pub(crate) progress: watch::Receiver<Progress>,
-}
-
-/// Where effects go.
-#[derive(Debug)]
-pub(crate) struct Outputs {
-    pub(crate) links: Links,
-    pub(crate) disk: Disk,
-    reports: Option<mpsc::Sender<Report>>,
-    reports_dropped: u64,
-    /// The term last heard of, for answers that are given without asking the machine.
-    term: Arc<AtomicU64>,
-    waiting: BTreeMap<RequestId, Waiting>,
-    /// Whether the machine has said that it is something else now.
-    changed: bool,
-}
-
-impl Outputs {
-    pub(crate) fn new(
-        links: Links,
-        disk: Disk,
-        reports: Option<mpsc::Sender<Report>>,
-        term: Arc<AtomicU64>,
-    ) -> Outputs {
-        Outputs { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), changed: false }
-    }
-
-    /// Whoever waits for the answer to a request, if somebody still does.
-    pub(crate) fn waiting(&mut self, id: RequestId) -> Option<Waiting> {
-        self.waiting.remove(&id)
-    }
-
-    /// Passes on what the machine says of itself.
-    pub(crate) fn observe(&mut self, observation: Observation) {
-        if let Observation::Status(status) = &observation {
-            self.term.store(status.term, Ordering::Relaxed);
-            info!("{} in term {}", status.role, status.term);
-            self.changed = true;
-        }
-        self.report(Report::Observation(observation));
-    }
-
-    /// Asks for another node to be shut off.
-    pub(crate) fn fence(&mut self, node: NodeId) {
-        self.report(Report::Fence { node });
-    }
-
-    fn report(&mut self, report: Report) {
-        let Some(reports) = &self.reports else { return };
-        match reports.try_send(report) {
-            Ok(()) => {}
-            Err(mpsc::error::TrySendError::Full(_)) => self.reports_dropped += 1,
-            Err(mpsc::error::TrySendError::Closed(_)) => self.reports = None,
-        }
-    }
 }
 
 pub(crate) struct Driver {

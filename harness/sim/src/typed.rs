@@ -7,7 +7,7 @@ use duress_core::history::{Op, Process};
 use duress_core::seed::Seed;
 use duress_target_api::client::{Answer, Disposition, Outcome, Policy};
 use duress_target_api::wal::{self, Damage, Recovered};
-use duress_target_api::{self as machine, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
+use duress_target_api::{self as machine, CloneFn, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
 use serde::Serialize;
 
 use crate::fleet::{Effect, Fleet, Held, Input, Logs, Store};
@@ -19,6 +19,7 @@ use crate::{Digest, Done, Service};
 pub struct Typed<M: Machine, S> {
     config: M::Config,
     service: S,
+    clone: CloneFn<M>,
     nodes: Vec<Node<M>>,
     messages: Slab<M::Message>,
     requests: Slab<M::Request>,
@@ -40,10 +41,19 @@ where
     M::Response: Answer,
 {
     /// A fleet for runs with this configuration of every node.
-    pub fn new(config: M::Config, service: S) -> Typed<M, S> {
+    pub fn new(config: M::Config, service: S) -> Typed<M, S>
+    where
+        M: Clone,
+    {
+        Typed::with_clone_fn(config, service, Some(M::clone))
+    }
+
+    /// Like [`new`](Self::new), for a machine that may not be `Clone`.
+    pub fn with_clone_fn(config: M::Config, service: S, clone: CloneFn<M>) -> Typed<M, S> {
         Typed {
             config,
             service,
+            clone,
             nodes: Vec::new(),
             messages: Slab::default(),
             requests: Slab::default(),
@@ -251,7 +261,7 @@ where
     fn shows(&mut self, node: NodeId, from: NodeId, message: &Held, now: Reading, waited: bool) -> bool {
         let Node { machine, tampering, .. } = &mut self.nodes[usize::from(node.0)];
         let Some(machine) = machine else { return true };
-        tampering.shows(machine, (from, self.messages.get(message)), now, waited)
+        tampering.shows_with(self.clone, machine, (from, self.messages.get(message)), now, waited)
     }
 
     fn status(&self, node: NodeId, now: Reading) -> Option<Status> {

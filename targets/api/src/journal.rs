@@ -1,6 +1,7 @@
 //! What must be durable before what may be said.
 
 use std::collections::VecDeque;
+use std::hash::{Hash, Hasher};
 use std::ops::{Deref, DerefMut};
 
 use crate::{Effect, Effects, Machine};
@@ -11,12 +12,39 @@ use crate::{Effect, Effects, Machine};
 /// A machine keeps one in its state, writes through it, and hands every
 /// [`Input::Durable`](crate::Input::Durable) to [`durable`](Journal::durable). Held effects leave
 /// in the order in which they were held.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 pub struct Journal<M: Machine> {
     written: u64,
     synced: u64,
     durable: u64,
     held: VecDeque<(u64, Effect<M>)>,
+}
+
+// Derived impls would lack the bounds on the machine's associated types.
+impl<M: Machine> PartialEq for Journal<M>
+where
+    Effect<M>: PartialEq,
+{
+    fn eq(&self, other: &Self) -> bool {
+        self.written == other.written
+            && self.synced == other.synced
+            && self.durable == other.durable
+            && self.held == other.held
+    }
+}
+
+impl<M: Machine> Eq for Journal<M> where Effect<M>: Eq {}
+
+impl<M: Machine> Hash for Journal<M>
+where
+    Effect<M>: Hash,
+{
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.written.hash(state);
+        self.synced.hash(state);
+        self.durable.hash(state);
+        self.held.hash(state);
+    }
 }
 
 impl<M: Machine> Default for Journal<M> {
@@ -84,11 +112,33 @@ impl<M: Machine> Journal<M> {
 }
 
 /// A [`Journal`] of a machine whose whole state is a few records: when the log has got long it is written anew.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 pub struct ShortJournal<M: Machine> {
     journal: Journal<M>,
     /// How many records the log has.
     records: usize,
+}
+
+// Derived impls would lack the bounds on the machine's associated types.
+impl<M: Machine> PartialEq for ShortJournal<M>
+where
+    Effect<M>: PartialEq,
+{
+    fn eq(&self, other: &Self) -> bool {
+        self.journal == other.journal && self.records == other.records
+    }
+}
+
+impl<M: Machine> Eq for ShortJournal<M> where Effect<M>: Eq {}
+
+impl<M: Machine> Hash for ShortJournal<M>
+where
+    Effect<M>: Hash,
+{
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.journal.hash(state);
+        self.records.hash(state);
+    }
 }
 
 impl<M: Machine> Default for ShortJournal<M> {

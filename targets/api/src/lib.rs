@@ -17,17 +17,23 @@
 //! - [`client`] is the client's side: redirects, timeouts and retries, as a pure state machine.
 
 pub mod client;
-mod contract;
-mod explored;
+mod ids;
 mod journal;
-mod network;
+mod machine;
+mod model_hints;
 mod protocol;
+#[doc(hidden)]
+pub mod released;
+mod status;
 mod tamper;
+mod test_network;
 pub mod wal;
 
-pub use contract::{Effect, Effects, Input, Machine, NodeId, Observation, Reading, RequestId, Role, RoleName, Status};
-pub use explored::{Explored, Pace};
+pub use ids::{NodeId, RequestId};
 pub use journal::{Journal, ShortJournal};
-pub use network::Network;
-pub use protocol::{Asker, Ended, Protocol, Reply};
-pub use tamper::{Tamper, Tampering};
+pub use machine::{Effect, Effects, Input, Machine, Reading};
+pub use model_hints::{Explored, Pace};
+pub use protocol::{Asker, Ended, ModelCheckable, Protocol, Reply};
+pub use status::{Observation, Role, RoleName, Status};
+pub use tamper::{CloneFn, Tamper, Tampering};
+pub use test_network::Network;

@@ -3,6 +3,9 @@
 //! Whoever implements [`Protocol`] for a [`Machine`] has a process of it, the simulated world and
 //! the model checker for nothing: they all ask in [`Op`]s and are told [`Reply`]s.
 
+use std::fmt::Debug;
+use std::hash::Hash;
+
 use duress_core::history::{Op, Value};
 use duress_core::plugin::{Opts, Target};
 use serde::de::DeserializeOwned;
@@ -23,7 +26,7 @@ pub struct Asker {
 }
 
 /// A machine that is a target.
-pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answer> + Sync {
+pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answer> {
     /// What it says of itself: name, options, promises.
     fn target() -> &'static dyn Target;
 
@@ -41,6 +44,20 @@ pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answ
     fn explored() -> Explored<Self> {
         Explored::default()
     }
+}
+
+/// A [`Protocol`] whose states a model checker can copy, compare and print. Implemented for every type
+/// that meets the bounds.
+///
+/// Exclude cached data from `Eq` and `Hash`, or make it a function of the remaining state.
+pub trait ModelCheckable:
+    Protocol<Message: Eq, Record: Eq + Hash, Timer: Ord> + Clone + Eq + Hash + Debug + Sync
+{
+}
+
+impl<P> ModelCheckable for P where
+    P: Protocol<Message: Eq, Record: Eq + Hash, Timer: Ord> + Clone + Eq + Hash + Debug + Sync
+{
 }
 
 /// What a client is told, in the words of histories. A machine that has no words of its own answers

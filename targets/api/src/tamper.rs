@@ -17,6 +17,9 @@ const REMEMBERED: usize = 32;
 /// A changed message that means nothing is no lie: so often another change is tried.
 const TRIES: u64 = 16;
 
+/// `Some(M::clone)` if the machine is `Clone`. The `adversary` fault tries each message on a copy of its receiver.
+pub type CloneFn<M> = Option<fn(&M) -> M>;
+
 /// What is done to a node's messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tamper {
@@ -75,58 +78,81 @@ impl Tampering {
     /// the same with one thing changed. The same message is always treated alike, so that a lie is repeated where the truth
     /// would be.
     pub fn say<M: Machine>(&mut self, machine: &M, to: NodeId, message: M::Message) -> Option<M::Message> {
+        let mut forgery = None;
+        let forged = self.forge(to, &message, &mut |bytes| {
+            forgery = postcard::take_from_bytes::<M::Message>(bytes)
+                .ok()
+                .and_then(|(message, rest)| (rest.is_empty() && machine.could_say(&message)).then_some(message));
+            forgery.is_some()
+        });
+        if forged { forgery } else { Some(message) }
+    }
+
+    /// Returns whether `message` is to be replaced. If so, offers encoded replacements until `accept` takes one.
+    fn forge(&mut self, to: NodeId, message: &dyn Encode, accept: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         let mut truth = Vec::new();
         if self.tamper.lies == 0 || message.encode(&mut truth).is_err() {
-            return Some(message);
+            return false;
         }
         let key = |sum, byte: &u8| self.seed.decide(&[sum, (*byte).into()]).bits();
         let lots = Seed(truth.iter().fold(to.0.into(), key));
-        let lie = if lots.decide(&[0]).chance(f64::from(self.tamper.lies) / 1e6) {
+        let forged = lots.decide(&[0]).chance(f64::from(self.tamper.lies) / 1e6);
+        if forged {
             self.forged += 1;
-            let means = |bytes: &[u8]| {
-                let (message, rest) = postcard::take_from_bytes::<M::Message>(bytes).ok()?;
-                (rest.is_empty() && machine.could_say(&message)).then_some(message)
-            };
-            self.lie(&truth, lots, means)
-        } else {
-            Some(message)
-        };
+            self.lie(&truth, lots, accept);
+        }
         self.said.push_back(truth);
         if self.said.len() > REMEMBERED {
             self.said.pop_front();
         }
-        lie
+        forged
     }
 
-    fn lie<T>(&self, truth: &[u8], lots: Seed, means: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    fn lie(&self, truth: &[u8], lots: Seed, accept: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         let earlier = |lot: u64| self.said.get(lots.decide(&[1, lot]).below(self.said.len().max(1) as u64) as usize);
         match lots.decide(&[2]).below(3) {
-            0 => None,
-            1 => earlier(0).and_then(|bytes| means(bytes)),
-            _ => (0..TRIES).find_map(|lot| {
+            0 => false,
+            1 => earlier(0).is_some_and(|bytes| accept(bytes)),
+            _ => (0..TRIES).any(|lot| {
                 let at = lots.decide(&[3, lot]).below(truth.len().max(1) as u64) as usize;
                 let mut bytes = truth.to_vec();
-                let byte = bytes.get_mut(at)?;
+                let Some(byte) = bytes.get_mut(at) else { return false };
                 // What it has said before at this place, if that was something else, is the better lie.
                 let other = earlier(lot).and_then(|bytes| bytes.get(at)).filter(|other| *other != byte);
                 *byte = other.copied().unwrap_or(*byte ^ 1);
-                means(&bytes)
+                accept(&bytes)
             }),
         }
     }
 
     /// Whether a node is shown a message now that has arrived. If not, it is to be asked for again after
     /// [`stalls`](Tamper::stalls); `waited` is whether it was before.
-    pub fn shows<M: Machine<Response: Answer>>(
+    pub fn shows<M: Machine<Response: Answer> + Clone>(
         &mut self,
+        machine: &M,
+        message: (NodeId, &M::Message),
+        now: Reading,
+        waited: bool,
+    ) -> bool {
+        self.shows_with(Some(M::clone), machine, message, now, waited)
+    }
+
+    /// Like [`shows`](Self::shows), for a machine that may not be `Clone`. Without `clone`, no message is delayed.
+    pub fn shows_with<M: Machine<Response: Answer>>(
+        &mut self,
+        clone: CloneFn<M>,
         machine: &M,
         (from, message): (NodeId, &M::Message),
         now: Reading,
         waited: bool,
     ) -> bool {
+        self.admit(now, waited, &|| clone.is_some_and(|clone| decides(clone(machine), from, message, now)))
+    }
+
+    fn admit(&mut self, now: Reading, waited: bool, is_decisive: &dyn Fn() -> bool) -> bool {
         // It comes again each time after `stalls`, and a clock that is a little fast must make no difference.
         let silent = waited && now.monotonic.saturating_sub(self.shown) >= self.tamper.stalls.mul_f64(1.5);
-        if !self.tamper.stalls.is_zero() && !silent && decides(machine, from, message, now) {
+        if !self.tamper.stalls.is_zero() && !silent && is_decisive() {
             self.stalled += u64::from(!waited);
             return false;
         }
@@ -137,13 +163,13 @@ impl Tampering {
 
 /// Whether a message would bring a node closer to a decision: it would say so, or answer a client. Machines are pure, so a
 /// copy can tell.
-fn decides<M: Machine<Response: Answer>>(machine: &M, from: NodeId, message: &M::Message, now: Reading) -> bool {
-    let (mut copy, mut effects) = (machine.clone(), Effects::default());
+fn decides<M: Machine<Response: Answer>>(mut copy: M, from: NodeId, message: &M::Message, now: Reading) -> bool {
+    let mut effects = Effects::default();
     copy.step(Input::Message { from, message: message.clone() }, now, &mut effects);
     // Its disk takes no time.
     copy.step(Input::Durable { through: u64::MAX }, now, &mut effects);
-    effects.drain().any(|effect| match effect {
-        Effect::Send { message, .. } => M::decides(&message),
+    effects.as_slice().iter().any(|effect| match effect {
+        Effect::Send { message, .. } => M::decides(message),
         Effect::Respond { response, .. } => response.disposition() == Disposition::Ok,
         _ => false,
     })

@@ -144,6 +144,13 @@ pub enum Damage {
 /// torn batch, normally) is searched for a good record at every byte.
 pub fn recover<R: DeserializeOwned>(bytes: &[u8]) -> Result<Recovered<R>, Damage> {
     let mut records = Vec::new();
+    let (length, tail) = scan(bytes, &mut |payload| postcard::from_bytes(payload).map(|record| records.push(record)))?;
+    Ok(Recovered { records, length, tail })
+}
+
+/// Passes each intact payload to `decode`. Returns the length of the intact prefix and the state of the rest.
+fn scan(bytes: &[u8], decode: &mut dyn FnMut(&[u8]) -> postcard::Result<()>) -> Result<(usize, Tail), Damage> {
+    let mut records = 0;
     let mut offset = 0;
     let mut vouched = Vouched::default();
     loop {
@@ -152,12 +159,8 @@ pub fn recover<R: DeserializeOwned>(bytes: &[u8]) -> Result<Recovered<R>, Damage
                 if synced > vouched.bytes {
                     vouched = Vouched { bytes: synced, by: offset };
                 }
-                let record = postcard::from_bytes(payload).map_err(|e| Damage::Undecodable {
-                    record: records.len(),
-                    offset,
-                    reason: e.to_string(),
-                })?;
-                records.push(record);
+                decode(payload).map_err(|e| Damage::Undecodable { record: records, offset, reason: e.to_string() })?;
+                records += 1;
                 offset = next;
             }
             Frame::End => {
@@ -196,23 +199,17 @@ struct Vouched {
     by: usize,
 }
 
-fn finish<R>(
-    bytes: &[u8],
-    records: Vec<R>,
-    offset: usize,
-    tail: Tail,
-    vouched: Vouched,
-) -> Result<Recovered<R>, Damage> {
+fn finish(bytes: &[u8], records: usize, offset: usize, tail: Tail, vouched: Vouched) -> Result<(usize, Tail), Damage> {
     if vouched.bytes > offset as u64 {
-        return Err(Damage::Middle { record: records.len(), offset, next: vouched.by });
+        return Err(Damage::Middle { record: records, offset, next: vouched.by });
     }
     if tail == Tail::Torn {
         let outlived = |at: &usize| matches!(frame(bytes, *at), Frame::Good { synced, .. } if synced > offset as u64);
         if let Some(next) = (offset + 1..bytes.len().saturating_sub(HEADER)).find(outlived) {
-            return Err(Damage::Middle { record: records.len(), offset, next });
+            return Err(Damage::Middle { record: records, offset, next });
         }
     }
-    Ok(Recovered { records, length: offset, tail })
+    Ok((offset, tail))
 }
 
 enum Frame<'a> {

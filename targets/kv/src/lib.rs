@@ -4,7 +4,7 @@
 pub mod api;
 pub mod bugs;
 pub mod config;
-mod facts;
+mod observations;
 pub mod paxos;
 pub mod primary_backup;
 pub mod quorum;

@@ -24,8 +24,8 @@ use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 const SET: &str = "set/";
 
 /// A machine of the bundled service.
-pub trait Bundled: Machine<Request = api::Request, Response = api::Response> {}
-impl<M: Machine<Request = api::Request, Response = api::Response>> Bundled for M {}
+pub trait Bundled: Machine<Request = api::Request, Response = api::Response> + Clone {}
+impl<M: Machine<Request = api::Request, Response = api::Response> + Clone> Bundled for M {}
 
 /// The bundled service's clients.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use duress_target_api::{Effects, NodeId, Reading};
 use super::log::Entry;
 use super::{Ballot, CHUNK, Grant, Part, Paxos, Reads, Record};
 use crate::bugs::Bug;
-use crate::facts;
+use crate::observations;
 use crate::store::Store;
 
 /// The log on disk is replaced by a snapshot once its entries take about this many bytes,
@@ -23,7 +23,7 @@ impl Paxos {
             return;
         }
         if self.snapshot_index > 0 {
-            facts::state(facts::STARTS, self.snapshot_index, effects);
+            observations::state(observations::STARTS, self.snapshot_index, effects);
         }
         self.postpone(now);
         if fresh && self.me == NodeId(0) {

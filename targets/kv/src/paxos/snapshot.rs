@@ -6,7 +6,7 @@ use duress_target_api::{Effects, NodeId, Reading};
 
 use super::{CHUNK, Message, Part, Paxos, Round};
 use crate::bugs::Bug;
-use crate::facts;
+use crate::observations;
 use crate::store::Store;
 
 /// No snapshot may be longer than this.
@@ -120,7 +120,7 @@ impl Paxos {
         self.log.forget_through(index);
         self.accepted = self.accepted.max(index);
         self.missing = false;
-        facts::state(facts::TAKES_OVER, index, effects);
+        observations::state(observations::TAKES_OVER, index, effects);
         self.write_snapshot(effects);
         self.syncing.push_back((self.journal.written(), self.accepted));
     }

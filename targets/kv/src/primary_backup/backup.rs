@@ -6,7 +6,7 @@ use super::PrimaryBackup;
 use super::log::Log;
 use super::message::{Entry, Message, Position};
 use crate::bugs::Bug;
-use crate::facts;
+use crate::observations;
 use crate::store::{Store, is_checkpoint};
 
 /// No snapshot longer than this is taken in.
@@ -157,7 +157,7 @@ impl PrimaryBackup {
             self.log.install(store, view);
         }
         self.rewrite(effects);
-        facts::state(facts::TAKES_OVER, index, effects);
+        observations::state(observations::TAKES_OVER, index, effects);
         self.verified = index;
         self.reset = false;
         if is_checkpoint(index) {

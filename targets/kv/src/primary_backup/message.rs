@@ -1,8 +1,10 @@
 //! What the nodes say to each other, and what they write down.
 
+use std::collections::BTreeSet;
+
+use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::oracle::Ruling;
 use crate::store::Command;
 
 /// One entry of the log.
@@ -157,4 +159,22 @@ pub enum Record {
     },
     /// What the oracle says: all that it has.
     Ruling(Ruling),
+}
+
+/// Who leads, and who belongs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Ruling {
+    /// How many there were before.
+    pub number: u64,
+    /// The view, which names the primary.
+    pub view: u64,
+    /// Those who have every acknowledged write. One of them may take over.
+    pub members: BTreeSet<NodeId>,
+}
+
+impl Ruling {
+    /// The one that every cluster begins with: the first node leads, and all others are there.
+    pub(super) fn first(nodes: u16) -> Ruling {
+        Ruling { number: 0, view: 0, members: (0..nodes).map(NodeId).collect() }
+    }
 }

@@ -39,12 +39,11 @@ use duress_target_api::{
 
 use crate::api::{Op, Refusal, Reply, Request, Response};
 use crate::bugs::{self, Bug};
-use crate::facts;
+use crate::observations;
 use crate::store::is_checkpoint;
 
 pub use config::{Config, Failover, Reads, Replication};
-pub use message::{Entry, Message, Position, Record};
-pub use oracle::Ruling;
+pub use message::{Entry, Message, Position, Record, Ruling};
 
 use backup::Incoming;
 use election::Candidacy;
@@ -209,7 +208,7 @@ impl PrimaryBackup {
             return;
         }
         if self.log.base().index > 0 {
-            facts::state(facts::STARTS, self.log.applied(), effects);
+            observations::state(observations::STARTS, self.log.applied(), effects);
         }
         self.life = self.life.saturating_add(1);
         self.journal.append(Record::Life { life: self.life }, effects);

@@ -15,28 +15,9 @@
 use std::collections::BTreeSet;
 
 use duress_target_api::{Effect, Effects, NodeId, Reading};
-use serde::{Deserialize, Serialize};
 
-use super::message::{Message, Record};
+use super::message::{Message, Record, Ruling};
 use super::{Awaited, PrimaryBackup};
-
-/// Who leads, and who belongs.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Ruling {
-    /// How many there were before.
-    pub number: u64,
-    /// The view, which names the primary.
-    pub view: u64,
-    /// Those who have every acknowledged write. One of them may take over.
-    pub members: BTreeSet<NodeId>,
-}
-
-impl Ruling {
-    /// The one that every cluster begins with: the first node leads, and all others are there.
-    pub(super) fn first(nodes: u16) -> Ruling {
-        Ruling { number: 0, view: 0, members: (0..nodes).map(NodeId).collect() }
-    }
-}
 
 impl PrimaryBackup {
     /// Whether this node is the oracle: it comes after all others.

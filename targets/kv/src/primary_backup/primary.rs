@@ -11,7 +11,7 @@ use super::message::{Entry, Message, Position};
 use super::{Failover, PrimaryBackup, Replication};
 use crate::api::{Op, Refusal, Request};
 use crate::bugs::Bug;
-use crate::facts;
+use crate::observations;
 use crate::store::Command;
 
 /// No primary holds more unanswered requests than this.
@@ -344,7 +344,7 @@ impl PrimaryBackup {
             Failover::None | Failover::Timeout | Failover::Fenced => {
                 for (node, peer) in leading.peers.iter_mut().filter(|(_, peer)| peer.active && silent(peer.heard)) {
                     peer.active = false;
-                    facts::state(facts::GOES_ON, format_smolstr!("{node}"), effects);
+                    observations::state(observations::GOES_ON, format_smolstr!("{node}"), effects);
                 }
             }
             Failover::Oracle => {
@@ -374,7 +374,7 @@ impl PrimaryBackup {
         if let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&node)) {
             peer.active = false;
             peer.fencing = None;
-            facts::state(facts::GOES_ON, format_smolstr!("{node}"), effects);
+            observations::state(observations::GOES_ON, format_smolstr!("{node}"), effects);
         }
         self.advance(now, effects);
     }

@@ -1,7 +1,7 @@
 //! The service's modes as targets: what can be chosen about each, what it promises then, and the
 //! machines' configuration.
 
-mod explored;
+mod model_hints;
 mod paxos;
 mod primary_backup;
 mod protocol;

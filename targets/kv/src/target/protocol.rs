@@ -10,7 +10,7 @@ use duress_target_api::client::Answer;
 use duress_target_api::{Asker, Explored, Protocol, Reply};
 use smol_str::{SmolStr, ToSmolStr, format_smolstr};
 
-use super::{Kit, explored};
+use super::{Kit, model_hints};
 use crate::api::{self, ClientId, Held, Refusal, Request, Response, Step, Token};
 use crate::config::Config;
 use crate::{paxos, primary_backup, quorum};
@@ -215,11 +215,11 @@ macro_rules! protocol {
     };
 }
 
-protocol!(paxos::Paxos, super::Paxos, Config::Paxos, explored::paxos::explored);
-protocol!(quorum::Quorum, super::Quorum, Config::Quorum, explored::quorum::explored);
+protocol!(paxos::Paxos, super::Paxos, Config::Paxos, model_hints::paxos::explored);
+protocol!(quorum::Quorum, super::Quorum, Config::Quorum, model_hints::quorum::explored);
 protocol!(
     primary_backup::PrimaryBackup,
     super::PrimaryBackup,
     Config::PrimaryBackup,
-    explored::primary_backup::explored
+    model_hints::primary_backup::explored
 );

@@ -2,9 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::Transaction;
+/// A transaction's name: who coordinates it, in which of its lives, and its number there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Transaction {
+    /// Who decides.
+    pub by: NodeId,
+    pub(crate) life: u32,
+    pub(crate) number: u32,
+}
 
 /// What is done to an account; nothing is only to look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -14,9 +14,11 @@
 mod accounts;
 mod api;
 mod machine;
+mod message;
 pub mod paxos;
 mod target;
 
-pub use accounts::Step;
+pub use accounts::{Step, Transaction};
 pub use api::{Ask, Refusal, Request, Response};
-pub use machine::{Commitment, Config, Known, Message, Record, Tick, Transaction};
+pub use machine::{Commitment, Config, Tick};
+pub use message::{Known, Message, Record};

@@ -9,7 +9,11 @@ use duress_target_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::target::{PING, SUSPECTS};
+/// By which a node is asked whom it suspects.
+pub(crate) const SUSPECTS: &str = "suspects";
+
+/// By which it is asked whether it serves.
+pub(crate) const PING: &str = "ping";
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -4,16 +4,10 @@ use duress_core::history::Op;
 use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
 use duress_target_api::{Asker, Protocol, Reply};
 
-use crate::{Config, Detector};
+use crate::machine::{Config, Detector, PING, SUSPECTS};
 
 /// The target.
 struct Kit;
-
-/// By which a node is asked whom it suspects.
-pub(crate) const SUSPECTS: &str = "suspects";
-
-/// By which it is asked whether it serves.
-pub(crate) const PING: &str = "ping";
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=9, 4),

@@ -1,0 +1,74 @@
+//! Actions and answers in words.
+
+use duress_core::history::{Op, Value};
+use duress_target_api::client::Disposition;
+use duress_target_api::{NodeId, Pace, Reply};
+
+use crate::cluster::{Action, Cluster};
+use crate::state::{Envelope, State};
+
+/// What a client is told. [`is_told`] knows it again.
+pub(crate) fn told(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
+    let answer = match (&reply.disposition, &reply.result) {
+        (Disposition::Ok, Value::Nil) if reads => "it is unset".into(),
+        (Disposition::Ok, value) if reads => format!("it is {}", plain(value)),
+        (Disposition::Ok, Value::Nil) => "done".into(),
+        (Disposition::Ok, value) => format!("done, with {}", plain(value)),
+        _ => reply.error.as_deref().unwrap_or("refused").to_owned(),
+    };
+    format!("{node} tells client {}: {answer}", client + 1)
+}
+
+/// Whether some words are [`told`]'s.
+pub(crate) fn is_told(words: &str) -> bool {
+    words.contains(" tells client ")
+}
+
+/// A value as people write it.
+fn plain(value: &Value) -> String {
+    value.as_text().map_or_else(|| value.to_string(), ToString::to_string)
+}
+
+/// An operation on the one thing that there is.
+fn asked(op: &Op) -> String {
+    match (op.name(), &op.value) {
+        (name, Value::Nil | Value::Map(_)) => name.into(),
+        ("cas", Value::Vector(pair)) => format!("cas to {}", pair.last().map(plain).unwrap_or_default()),
+        (name, value) => format!("{name} {}", plain(value)),
+    }
+}
+
+impl Cluster {
+    /// An action in words; with the state before it, in more.
+    pub(crate) fn words(&self, action: &Action, before: Option<&State>) -> String {
+        let kept = |kept: usize| match kept {
+            0 => String::new(),
+            1 => ", after one more write has reached its disk".into(),
+            more => format!(", after {more} more writes have reached its disk"),
+        };
+        match action {
+            Action::Deliver { envelope: Envelope { from, to, message }, again } => {
+                let again = if *again { " (and will again)" } else { "" };
+                format!("{to} hears from {from}{again}: {}", self.machines.message_words(message))
+            }
+            Action::TimeOut { node, timer, pace } => {
+                let words = before.and_then(|state| state.nodes.get(usize::from(node.0))).map_or_else(
+                    || format!("has its timer {} run out", timer + 1),
+                    |at| self.machines.timer_words(at, *timer, *pace),
+                );
+                let prefix = if *pace == Pace::Late { "much time passes; " } else { "" };
+                format!("{prefix}{node} {words}")
+            }
+            Action::Hear { id } => format!("client {} hears the answer", (id.0 >> 16) + 1),
+            Action::Synced { node } => format!("{node}'s disk is done"),
+            Action::Crash { node, kept: count } => format!("{node} crashes{}, and starts again", kept(*count)),
+            Action::Fence { by, node, kept: count } => {
+                format!("{node} is shut off for {by}{}, and started again", kept(*count))
+            }
+            Action::Ask { client, node } => match before.and_then(|state| self.operation(*client, state)) {
+                Some(op) => format!("client {} asks {node} to {}", client + 1, asked(&op)),
+                None => format!("client {} asks {node}", client + 1),
+            },
+        }
+    }
+}

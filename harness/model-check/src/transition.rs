@@ -1,0 +1,257 @@
+//! Taking a step: what a node's input does to it, and where its effects go.
+
+use std::time::Duration;
+
+use duress_core::history::{Op, Value};
+use duress_target_api::client::Disposition;
+use duress_target_api::{Asker, NodeId, Reading, Reply, RequestId};
+
+use crate::cluster::{Cluster, LONG};
+use crate::describe::told;
+use crate::history::End;
+use crate::nodes::{Given, Spoken, Turned};
+use crate::state::{Envelope, Shared, State};
+
+/// How far each node's wall clock is ahead of the one before, when they are skewed.
+const SKEW: Duration = Duration::from_secs(3600);
+
+/// First messages that are delivered before exploring begins, at most.
+const MAX_WARM_UP: usize = 10_000;
+
+/// A step being taken.
+pub(crate) struct Turn<'a> {
+    pub cluster: &'a Cluster,
+    pub state: State,
+    pub notes: Option<&'a mut Vec<String>>,
+    /// The attempt that the step makes.
+    pub asked: Option<RequestId>,
+    /// It was refused at once, for certain.
+    pub refused: bool,
+}
+
+impl Turn<'_> {
+    fn note(&mut self, words: impl FnOnce(&Cluster) -> String) {
+        if let Some(notes) = &mut self.notes {
+            notes.push(words(self.cluster));
+        }
+    }
+
+    fn reading(&self, node: NodeId) -> Reading {
+        // Wall clocks stand still: nothing but leases of locks, which nobody asks for, and the
+        // tags of `timestamps: wall` depends on them.
+        let ahead = if self.cluster.bounds.skewed_clocks { SKEW * u32::from(node.0) } else { Duration::ZERO };
+        Reading { wall: SKEW + ahead, monotonic: self.state.clock }
+    }
+
+    /// Takes a message that arrives from the network.
+    pub(crate) fn take(&mut self, envelope: &Envelope, again: bool) {
+        let network = &mut self.state.network;
+        let Some(at) = network.iter().position(|one| one == envelope) else { return };
+        let link = |one: &Envelope| (one.from, one.to);
+        let first = match self.cluster.bounds.reordering {
+            true => at,
+            // Those before it are lost.
+            false => network.partition_point(|one| link(one) < link(envelope)),
+        };
+        let last = if again { at } else { at + 1 };
+        network.drain(first..last);
+        self.state.used.duplicates += u8::from(again);
+    }
+
+    fn send(&mut self, envelope: Envelope) {
+        let (from, to) = (envelope.from, envelope.to);
+        if usize::from(to.0) >= self.state.nodes.len() || to == from {
+            return;
+        }
+        let network = &mut self.state.network;
+        let at = match self.cluster.bounds.reordering {
+            true => network.partition_point(|one| one.place() <= envelope.place()),
+            false => network.partition_point(|one| (one.from, one.to) <= (from, to)),
+        };
+        network.insert(at, envelope);
+        if !self.cluster.bounds.reordering {
+            let first = network.partition_point(|one| (one.from, one.to) < (from, to));
+            if at + 1 - first > self.cluster.bounds.in_flight.max(1).into() {
+                network.remove(first);
+            }
+        }
+    }
+
+    /// Gives a node an input. Whether anything came of it.
+    pub(crate) fn input(&mut self, node: NodeId, given: Given<'_>) -> bool {
+        let now = self.reading(node);
+        let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
+        let asked = |id: RequestId| history.op((id.0 >> 16) as u8, (id.0 >> 8) as u8).cloned().unwrap_or_else(nothing);
+        let place = &mut self.state.nodes[usize::from(node.0)];
+        let Some(Turned { node: after, changed, spoken }) = self.cluster.machines.input(place, given, now, &asked)
+        else {
+            // The service doesn't have what was asked for: nobody need ask again.
+            self.refused = true;
+            return false;
+        };
+        let (was, is) = (before, after.status);
+        *place = after;
+        if is.role.leads() && *self.state.led.entry(is.term).or_insert(node) != node {
+            self.state.led_twice.get_or_insert(is.term);
+        }
+        if (was.role, was.term) != (is.role, is.term) {
+            self.note(|cluster| match cluster.machines.facts().leads {
+                true => format!("{node} is {} in term {}", is.role, is.term),
+                false => format!("{node} is {}", is.role),
+            });
+        }
+        if was.commit_index != is.commit_index {
+            self.note(|_| format!("{node} has applied the log up to {}", is.commit_index));
+        }
+        for said in spoken {
+            match said {
+                Spoken::Send { to, message } => self.send(Envelope { from: node, to, message }),
+                Spoken::Respond { id, reply } => self.answer(id, node, reply),
+                Spoken::Fence(other) => {
+                    self.note(|_| format!("{node} asks the controller to shut off {other}"));
+                    self.state.fences.insert((node, other));
+                }
+            }
+        }
+        changed
+    }
+
+    /// Delivers messages in order until none is left, disks being quick.
+    pub(crate) fn deliver_all(&mut self) {
+        for _ in 0..MAX_WARM_UP {
+            if self.state.network.is_empty() {
+                break;
+            }
+            let Envelope { from, to, message } = self.state.network.remove(0);
+            self.input(to, Given::Message { from, message: &message });
+            self.finish_syncs(to);
+        }
+    }
+
+    /// Lets all timers of a node run out late, each once, disks being quick.
+    pub(crate) fn wind_up(&mut self, node: NodeId) {
+        self.state.clock = self.state.clock.max(LONG);
+        let set = |turn: &Self| turn.state.nodes[usize::from(node.0)].timers.len();
+        let mut timer = 0;
+        for _ in 0..set(self) {
+            let before = set(self);
+            self.input(node, Given::Timer(timer));
+            self.finish_syncs(node);
+            // Most are set again at once.
+            timer += usize::from(set(self) >= before);
+        }
+    }
+
+    pub(crate) fn sync(&mut self, node: NodeId) {
+        self.input(node, Given::Synced);
+    }
+
+    pub(crate) fn finish_syncs(&mut self, node: NodeId) {
+        while self.state.nodes[usize::from(node.0)].syncing {
+            self.sync(node);
+        }
+    }
+
+    /// Lets those disks finish whose nodes can't be stopped before they do.
+    pub(crate) fn finish_dull_syncs(&mut self) {
+        let bounds = &self.cluster.bounds;
+        if bounds.overlapping_syncs || self.state.used.crashes < bounds.crashes {
+            return;
+        }
+        loop {
+            let dull = (0..self.state.nodes.len() as u16).map(NodeId).find(|node| {
+                self.state.nodes[usize::from(node.0)].syncing
+                    && !self.state.fences.iter().any(|(_, fenced)| fenced == node)
+            });
+            match dull {
+                Some(node) => self.sync(node),
+                None => return,
+            }
+        }
+    }
+
+    /// Ends a node's life and begins its next.
+    pub(crate) fn restart(&mut self, node: NodeId, kept: usize) {
+        let place = &mut self.state.nodes[usize::from(node.0)];
+        *place = self.cluster.machines.fresh(node, Some((place, kept)));
+        // Nobody is left to be told.
+        self.state.fences.retain(|(by, _)| *by != node);
+        self.input(node, Given::Started);
+    }
+
+    pub(crate) fn ask(&mut self, client: u8, node: NodeId) {
+        let Some(op) = self.cluster.operation(client, &self.state) else { return };
+        let progress = &mut self.state.clients[usize::from(client)];
+        let (index, attempt) = (progress.ended, progress.tried);
+        progress.tried += 1;
+        if attempt == 0 {
+            let mut history = (*self.state.history).clone();
+            history.invoke(client, op.clone());
+            self.state.history = Shared::new(history);
+        } else {
+            self.state.used.retries += 1;
+        }
+        let id = RequestId(u64::from(client) << 16 | u64::from(index) << 8 | u64::from(attempt));
+        self.asked = Some(id);
+        let who = Asker { client: u64::from(client) + 1, sequence: u64::from(index) + 1 };
+        self.input(node, Given::Request { id, who, op: &op });
+    }
+
+    /// A node answers an attempt. The answer arrives at once unless it matters that it may not.
+    fn answer(&mut self, id: RequestId, node: NodeId, reply: Reply) {
+        if tells(&reply) && self.cluster.bounds.retries > 0 {
+            self.note(|_| format!("{node} answers client {}", (id.0 >> 16) + 1));
+            self.state.answers.insert(id, (node, reply));
+        } else {
+            self.hear(id, node, reply);
+        }
+    }
+
+    /// A client hears an answer to an attempt. Only the present operation's is listened to.
+    pub(crate) fn hear(&mut self, id: RequestId, node: NodeId, reply: Reply) {
+        let (client, index, attempt) = ((id.0 >> 16) as u8, (id.0 >> 8) as u8, id.0 as u8);
+        let Some(progress) = self.state.clients.get_mut(usize::from(client)) else { return };
+        if progress.ended != index || progress.tried <= attempt {
+            return;
+        }
+        let reads = self.state.history.op(client, index).is_some_and(|op| op.f.reads());
+        let words = told(client, node, reads, &reply);
+        let end = match reply.disposition {
+            Disposition::Ok => End::Done(reply.result),
+            _ if tells(&reply) => End::Found(reply.result),
+            disposition => {
+                let definite = disposition != Disposition::Unknown;
+                self.refused |= definite && self.asked == Some(id);
+                if !definite || progress.tried > 1 {
+                    // It may have had, or have yet, an effect, if only by another attempt.
+                    return self.note(|_| words);
+                }
+                End::Refused
+            }
+        };
+        progress.tried = 0;
+        progress.ended += 1;
+        // Nobody listens to answers to its other attempts.
+        self.state.answers.retain(|id, _| (id.0 >> 16) as u8 != client);
+        progress.succeeded += u8::from(end != End::Refused);
+        let mut history = (*self.state.history).clone();
+        history.end(client, end, &self.cluster.judged);
+        self.state.history = Shared::new(history);
+        self.note(|_| words);
+    }
+}
+
+/// Whether an answer says something of the state: it gives something back, or refuses for what was
+/// found.
+fn tells(reply: &Reply) -> bool {
+    match reply.disposition {
+        Disposition::Ok => true,
+        Disposition::Fail => !reply.result.is_nil(),
+        _ => false,
+    }
+}
+
+/// What an answer answers that nobody has asked for.
+fn nothing() -> Op {
+    Op::new(duress_core::history::Function::Read, Value::Nil)
+}

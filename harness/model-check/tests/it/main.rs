@@ -1,0 +1,5 @@
+//! Integration tests of `duress-model-check`.
+
+mod check;
+mod explorer;
+mod support;

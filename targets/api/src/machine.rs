@@ -1,0 +1,245 @@
+//! [`Machine`], its inputs and its effects.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::{NodeId, Observation, RequestId, Role, Status, wal};
+
+/// What the node's two clocks show when an input is handled. Either may be skewed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Reading {
+    /// Wall clock: time since the Unix epoch. May jump either way.
+    pub wall: Duration,
+    /// Monotonic clock: time since an origin of the node's own. Never goes backwards within one
+    /// life of a node; means nothing to another node or another life.
+    pub monotonic: Duration,
+}
+
+/// A bundled node's protocol, as a pure state machine.
+///
+/// The driver calls [`step`](Machine::step) with one input at a time and carries out the effects
+/// in the order in which they were pushed. `Input::Started` comes first and exactly once.
+///
+/// The machine itself only has to be `Send`, so it can wrap a type from another library. Messages,
+/// timers, requests and responses are `Hash` because the simulator's trace hash covers them. The model
+/// checker requires more: see [`ModelCheckable`](crate::ModelCheckable).
+pub trait Machine: Send + Sized + 'static {
+    /// Fixed for the life of the cluster: membership, options, timeouts, seed.
+    type Config: Clone + fmt::Debug + Send + Sync;
+    /// What nodes say to each other.
+    type Message: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send + Sync;
+    /// What is written to the log.
+    type Record: Clone + fmt::Debug + Serialize + DeserializeOwned + Send + Sync;
+    /// Names a timer. Setting a timer that is already set moves it.
+    type Timer: Copy + Eq + Hash + fmt::Debug + Send + Sync;
+    /// What a client asks.
+    type Request: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send;
+    /// What a client is told.
+    type Response: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send;
+
+    /// A node that has not been started.
+    fn new(config: &Self::Config, me: NodeId) -> Self;
+
+    /// Handles one input. Must not panic on any message, request or recovered log that decodes.
+    fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>);
+
+    /// What the node says of itself at this moment: by default, that it is one of equals.
+    fn status(&self, now: Reading) -> Status {
+        let _ = now;
+        Status::of(Role::Replica)
+    }
+
+    /// Whether this node could say this if it lied: not where that takes the signature of somebody else, which nobody can
+    /// forge. Most machines know no signatures.
+    fn could_say(&self, message: &Self::Message) -> bool {
+        let _ = message;
+        true
+    }
+
+    /// Whether who says this has come closer to a decision, beside answering a client. An adversary who chooses what arrives
+    /// next keeps nodes from it.
+    fn decides(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
+    /// Reads the log's bytes for [`Input::Started`]. Every machine reads them with
+    /// [`wal::recover`], unless a bug is planted here.
+    ///
+    /// # Errors
+    /// If the log is damaged in a way that no crash explains.
+    fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::Damage> {
+        let _ = config;
+        wal::recover(bytes)
+    }
+}
+
+/// What can happen to a node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Input<M: Machine> {
+    /// The node starts, with every record that its log held, oldest first. After a crash that may
+    /// be fewer than were appended, but never fewer than were reported durable.
+    Started {
+        /// The log's records: everything since the last [`Effect::Rewrite`].
+        recovered: Vec<M::Record>,
+    },
+    /// A message arrived. Messages may be lost, delayed, duplicated and reordered across
+    /// connections; the sender is authentic.
+    Message {
+        /// Who sent it.
+        from: NodeId,
+        /// What it says.
+        message: M::Message,
+    },
+    /// A timer set by [`Effect::SetTimer`] has run out.
+    Timer(M::Timer),
+    /// A client asks for something and waits for [`Effect::Respond`] with the same id.
+    Request {
+        /// Names the waiting client.
+        id: RequestId,
+        /// What it asks.
+        request: M::Request,
+    },
+    /// Every log write up to and including the `through`-th of this life (appends and rewrites,
+    /// counted from one in the order of their effects) has reached the disk.
+    Durable {
+        /// Counts [`Effect::Append`] and [`Effect::Rewrite`] since the node started.
+        through: u64,
+    },
+    /// The controller has shut off `node` and saw it dead: the answer to [`Effect::Fence`].
+    Fenced {
+        /// The node that is off. It may be started again later.
+        node: NodeId,
+    },
+}
+
+/// What a node wants done. Effects of one step are carried out in order.
+///
+/// **Ordering contract.** `Append` and `Rewrite` change the log's contents but promise nothing
+/// about the disk: after a crash they may be gone, wholly or in part. `Sync` asks for an
+/// [`Input::Durable`] once everything before it is on disk. Whatever must not be said before it is
+/// durable is *held by the machine* until that input; [`Journal`] does so. No driver delays a
+/// `Send` or `Respond` for the disk's sake.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Effect<M: Machine> {
+    /// Send a message to another node; may be lost. Never sent to oneself.
+    Send {
+        /// The receiver.
+        to: NodeId,
+        /// What to say.
+        message: M::Message,
+    },
+    /// Ask for [`Input::Timer`] after this much of the node's monotonic time.
+    SetTimer {
+        /// Names the timer; replaces an earlier one of the same name.
+        timer: M::Timer,
+        /// How long from now.
+        after: Duration,
+    },
+    /// Forget a timer, if it is set.
+    CancelTimer {
+        /// Names the timer.
+        timer: M::Timer,
+    },
+    /// Append a record to the log.
+    Append {
+        /// The record.
+        record: M::Record,
+    },
+    /// Replace the log's whole contents, atomically: after a crash either the old log or the new
+    /// one is recovered. This is how the log is truncated and snapshots are kept.
+    Rewrite {
+        /// The new contents, oldest first.
+        records: Vec<M::Record>,
+    },
+    /// Ask for [`Input::Durable`] through the last write before this effect. The driver may
+    /// answer several with one input.
+    Sync,
+    /// Answer a client.
+    Respond {
+        /// The waiting client.
+        id: RequestId,
+        /// The answer.
+        response: M::Response,
+    },
+    /// Say something out of band about oneself.
+    Observe(Observation),
+    /// Ask the controller, out of band, to shut off another node ("pull the plug"). Answered by
+    /// [`Input::Fenced`] when that has happened; may never be answered.
+    Fence {
+        /// The node to shut off.
+        node: NodeId,
+    },
+}
+
+/// The list that a step pushes its effects to.
+#[derive(Clone, Debug)]
+pub struct Effects<M: Machine>(Vec<Effect<M>>);
+
+// Derived impls would lack the bounds on the machine's associated types.
+impl<M: Machine> PartialEq for Effects<M>
+where
+    Effect<M>: PartialEq,
+{
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl<M: Machine> Eq for Effects<M> where Effect<M>: Eq {}
+
+impl<M: Machine> Hash for Effects<M>
+where
+    Effect<M>: Hash,
+{
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.hash(state);
+    }
+}
+
+impl<M: Machine> Default for Effects<M> {
+    fn default() -> Self {
+        Effects(Vec::new())
+    }
+}
+
+impl<M: Machine> Effects<M> {
+    /// Adds an effect.
+    pub fn push(&mut self, effect: Effect<M>) {
+        self.0.push(effect);
+    }
+
+    /// Adds a message.
+    pub fn send(&mut self, to: NodeId, message: M::Message) {
+        self.push(Effect::Send { to, message });
+    }
+
+    /// Adds a timer.
+    pub fn set_timer(&mut self, timer: M::Timer, after: Duration) {
+        self.push(Effect::SetTimer { timer, after });
+    }
+
+    /// Adds an answer.
+    pub fn respond(&mut self, id: RequestId, response: M::Response) {
+        self.push(Effect::Respond { id, response });
+    }
+
+    /// Adds an observation.
+    pub fn observe(&mut self, observation: Observation) {
+        self.push(Effect::Observe(observation));
+    }
+
+    /// Takes the effects out, in order, leaving the list empty and its memory in place.
+    pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M>> {
+        self.0.drain(..)
+    }
+
+    /// The effects pushed so far.
+    pub fn as_slice(&self) -> &[Effect<M>] {
+        &self.0
+    }
+}

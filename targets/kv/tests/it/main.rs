@@ -1,0 +1,12 @@
+//! Integration tests of `duress-kv`.
+
+mod bugs;
+mod cluster;
+mod paxos;
+mod paxos_scripted;
+mod primary_backup;
+mod primary_backup_scripted;
+mod quorum;
+mod quorum_scripted;
+mod snapshots_scripted;
+mod stepper;

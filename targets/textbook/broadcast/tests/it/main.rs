@@ -1,0 +1,3 @@
+//! Integration tests of `duress-broadcast`.
+
+mod order;

@@ -1,0 +1,4 @@
+//! Integration tests of `duress-commit`.
+
+mod messages;
+mod paxos;

@@ -1,0 +1,4 @@
+//! Integration tests of `duress-consensus`.
+
+mod adversary;
+mod messages;

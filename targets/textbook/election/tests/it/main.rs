@@ -1,0 +1,3 @@
+//! Integration tests of `duress-election`.
+
+mod messages;

@@ -1,0 +1,3 @@
+//! Integration tests of `duress-failure-detector`.
+
+mod suspicion;

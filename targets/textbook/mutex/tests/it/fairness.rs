@@ -1,0 +1,120 @@
+//! Who is let in first, by Ricart and Agrawala's algorithm, on a network that delivers in any order.
+//!
+//! A request that had heard of another when it was made comes after it; that is the order in which requests *happened*
+//! (L. Lamport, 1978). So who waits is overtaken at most once by anybody who knows of it. The order of clocks on the wall is
+//! something else: whoever asked first may wait for one who asked later, and that is no fault of the algorithm.
+
+use std::time::Duration;
+
+use duress_mutex::ricart_agrawala::{Config, RicartAgrawala};
+use proptest::prelude::*;
+
+use crate::support::Cluster;
+
+const NODES: usize = 4;
+
+/// A node whose client wants to be let in.
+#[derive(Clone, Default)]
+struct Wish {
+    /// How many messages had been sent before.
+    since: usize,
+    /// Who has heard of it.
+    heard: [bool; NODES],
+    /// Whose wishes its node had heard of before.
+    after: [bool; NODES],
+    /// How often each was let in that had heard of it.
+    overtaken: [usize; NODES],
+}
+
+/// What was seen in one run.
+#[derive(Debug, Default, PartialEq)]
+struct Seen {
+    /// Somebody was let in before another of whom it had heard when it asked.
+    unordered: bool,
+    /// How often somebody was overtaken by one who knew of it.
+    bypassed: usize,
+    /// Somebody was let in before another who had asked earlier, by the clock on the wall.
+    later_first: bool,
+}
+
+/// Lets things happen in this order.
+fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> Seen {
+    let second = Duration::from_secs(1);
+    let config = Config { nodes: NODES as u16, merge_clocks, retry_after: second, wait: second };
+    let mut cluster: Cluster<RicartAgrawala> = Cluster::new(&config, NODES as u16);
+    let mut wishes: [Option<Wish>; NODES] = Default::default();
+    let mut seen = Seen::default();
+    for (what, which) in steps {
+        let inside = cluster.inside.len();
+        match what {
+            0 | 1 => {
+                let node = which % NODES;
+                if wishes[node].is_none() && cluster.inside.iter().all(|(other, _)| *other != node) {
+                    let after =
+                        std::array::from_fn(|other| wishes[other].as_ref().is_some_and(|wish| wish.heard[node]));
+                    wishes[node] = Some(Wish { since: cluster.sent, after, ..Wish::default() });
+                    cluster.acquire(node);
+                }
+            }
+            2 => {
+                if !merge_clocks {
+                    // Tokens go backwards, too.
+                    cluster.last = 0;
+                }
+                cluster.release();
+            }
+            _ => {
+                if let Some((from, to, sent)) = cluster.delivered(*which)
+                    && let Some(wish) = &mut wishes[from]
+                {
+                    // Its question was the first thing that it said since.
+                    wish.heard[to] |= sent > wish.since;
+                }
+            }
+        }
+        if cluster.inside.len() <= inside {
+            continue;
+        }
+        let (node, _) = cluster.inside[inside];
+        let Some(own) = wishes[node].take() else { continue };
+        for (other, wish) in wishes.iter_mut().enumerate() {
+            let Some(wish) = wish else { continue };
+            wish.after[node] = false;
+            seen.unordered |= own.after[other];
+            seen.later_first |= wish.since < own.since;
+            if wish.heard[node] {
+                wish.overtaken[node] += 1;
+                seen.bypassed = seen.bypassed.max(wish.overtaken[node]);
+            }
+        }
+    }
+    seen
+}
+
+fn steps() -> impl Strategy<Value = Vec<(u8, usize)>> {
+    prop::collection::vec((0u8..12, 0usize..64), 0..400)
+}
+
+proptest! {
+    #[test]
+    fn who_had_heard_of_another_comes_after_it(steps in steps()) {
+        let seen = run(true, &steps);
+        prop_assert!(!seen.unordered && seen.bypassed <= 1, "{seen:?}");
+    }
+}
+
+/// A judge that went by the clock on the wall would convict a right algorithm; and one by what happened convicts a wrong
+/// one.
+#[test]
+fn the_clock_on_the_wall_says_nothing() {
+    let many = |merge_clocks| {
+        let step = |run: u64, step: u64| {
+            let lot = duress_core::seed::Seed(run).decide(&[step]);
+            (lot.below(12) as u8, (lot.bits() >> 40) as usize % 64)
+        };
+        (0..300).map(move |number| run(merge_clocks, &(0..400).map(|at| step(number, at)).collect::<Vec<_>>()))
+    };
+    assert!(many(true).any(|seen| seen.later_first));
+    assert!(many(true).all(|seen| !seen.unordered && seen.bypassed <= 1));
+    assert!(many(false).any(|seen| seen.unordered));
+}

@@ -1,0 +1,82 @@
+//! Asking a row and a column, on a network that delivers in any order.
+
+use std::time::Duration;
+
+use duress_mutex::maekawa::{Config, Maekawa, voters};
+use duress_target_api::NodeId;
+use proptest::prelude::*;
+
+use crate::support::Cluster;
+
+fn cluster(nodes: u16, inquire: bool) -> Cluster<Maekawa> {
+    let second = Duration::from_secs(1);
+    Cluster::new(&Config { nodes, inquire, retry_after: second, wait: second }, nodes)
+}
+
+#[test]
+fn any_two_share_a_voter() {
+    for nodes in 1..=40 {
+        let sets: Vec<Vec<NodeId>> = (0..nodes).map(|node| voters(NodeId(node), nodes)).collect();
+        for (node, set) in sets.iter().enumerate() {
+            assert!(set.contains(&NodeId(node as u16)));
+            assert!(sets.iter().all(|other| other.iter().any(|voter| set.contains(voter))), "{nodes} nodes");
+        }
+    }
+}
+
+#[test]
+fn entering_and_leaving_takes_three_messages_for_each_voter() {
+    for (nodes, others) in [(4, 2), (9, 4)] {
+        let mut cluster = cluster(nodes, true);
+        for turn in 0..3 {
+            cluster.sent = 0;
+            cluster.acquire(turn);
+            cluster.settle();
+            assert_eq!(cluster.inside.len(), 1);
+            cluster.release();
+            cluster.settle();
+            assert_eq!(cluster.sent, 3 * others, "{nodes} nodes");
+        }
+    }
+}
+
+proptest! {
+    /// Messages arrive in any order, and more than once.
+    #[test]
+    fn one_is_inside_whatever_the_order(
+        nodes in prop::sample::select(vec![2u16, 3, 4, 5, 7, 9]),
+        steps in prop::collection::vec((0u8..12, 0usize..64), 0..400),
+    ) {
+        let mut cluster = cluster(nodes, true);
+        for (what, which) in steps {
+            match what {
+                0 | 1 => cluster.acquire(which % usize::from(nodes)),
+                2 => cluster.release(),
+                3 => cluster.scramble(which, true),
+                _ => cluster.scramble(which, false),
+            }
+            prop_assert!(cluster.inside.len() <= 1, "{:?}", cluster.inside);
+        }
+        // Nobody waits for ever, if all that is said arrives.
+        for _ in 0..500 {
+            cluster.settle();
+            if cluster.inside.is_empty() {
+                break;
+            }
+            cluster.release();
+            prop_assert!(cluster.inside.len() <= 1, "{:?}", cluster.inside);
+        }
+        prop_assert!(cluster.inside.is_empty());
+    }
+}
+
+#[test]
+fn without_inquiries_some_wait_for_each_other() {
+    for inquire in [true, false] {
+        let mut cluster = cluster(4, inquire);
+        // All ask at once: each has its own vote, and needs two that others have.
+        (0..4).for_each(|node| cluster.acquire(node));
+        cluster.settle();
+        assert_eq!(cluster.inside.len(), usize::from(inquire));
+    }
+}

@@ -1,0 +1,73 @@
+//! Asking everybody, on a network that delivers in any order.
+
+use std::time::Duration;
+
+use duress_mutex::ricart_agrawala::{Config, RicartAgrawala};
+use proptest::prelude::*;
+
+use crate::support::Cluster;
+
+fn cluster(nodes: u16, merge_clocks: bool) -> Cluster<RicartAgrawala> {
+    let second = Duration::from_secs(1);
+    Cluster::new(&Config { nodes, merge_clocks, retry_after: second, wait: second }, nodes)
+}
+
+#[test]
+fn entering_takes_two_messages_for_each_of_the_others() {
+    for nodes in 2..=9 {
+        let mut cluster = cluster(nodes, true);
+        for turn in 0..3 {
+            cluster.sent = 0;
+            cluster.acquire(turn % usize::from(nodes));
+            cluster.settle();
+            assert_eq!(cluster.inside.len(), 1);
+            assert_eq!(cluster.sent, 2 * (usize::from(nodes) - 1), "{nodes} nodes");
+            cluster.release();
+            cluster.settle();
+        }
+    }
+}
+
+/// Lets things happen in this order; whether two were inside at once.
+fn two_inside(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
+    let mut cluster = cluster(3, merge_clocks);
+    for (what, which) in steps {
+        match what {
+            0 => cluster.acquire(which % 3),
+            1 => cluster.release(),
+            _ => cluster.deliver(*which),
+        }
+        if cluster.inside.len() > 1 {
+            return true;
+        }
+    }
+    false
+}
+
+proptest! {
+    #[test]
+    fn one_is_inside_whatever_the_order(steps in prop::collection::vec((0u8..6, 0usize..64), 0..300)) {
+        prop_assert!(!two_inside(true, &steps));
+    }
+}
+
+#[test]
+fn clocks_that_are_not_merged_let_two_in() {
+    // n1 has entered often, so its clock is late; n2's stands at its beginning.
+    let mut cluster = cluster(3, false);
+    for _ in 0..3 {
+        cluster.acquire(0);
+        cluster.settle();
+        cluster.last = 0;
+        cluster.release();
+        cluster.settle();
+    }
+    cluster.acquire(0);
+    // n2 says yes; then it wants to enter itself, and is the older one by its own clock. n1 still waits for n3.
+    cluster.deliver(0);
+    cluster.acquire(1);
+    cluster.deliver(1);
+    cluster.deliver(1);
+    cluster.settle();
+    assert_eq!(cluster.inside.len(), 2);
+}

@@ -1,0 +1,3 @@
+//! Integration tests of `duress-rpc`.
+
+mod duplicates;
