@@ -4,6 +4,7 @@
 //! then on that connection is the standard input and output of the command that leads to the agent. The broker looks at
 //! nothing that passes, and waits until the command has ended.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
@@ -17,13 +18,11 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_deploy_api::clocks::Whose;
-use duress_deploy_api::{Network, Size};
 use duress_local::{Identity, Life, MARK};
-use serde::{Deserialize, Serialize};
 
-use crate::stream::{FAILED, lock};
-use crate::world;
+use crate::launcher::{Wanted, World};
+use crate::protocol::stream::FAILED;
+use crate::sync::lock;
 
 /// How long a command may take to end when its agent has nobody to talk to.
 const GRACE: Duration = Duration::from_secs(5);
@@ -31,29 +30,6 @@ const GRACE: Duration = Duration::from_secs(5);
 const GLANCE: Duration = Duration::from_millis(10);
 /// So much of what a command has said on standard error is told: the first of it says why.
 const FIRST_WORDS: usize = 400;
-
-/// An agent that is wanted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Wanted {
-    /// In which world.
-    pub(crate) world: String,
-    /// For which host.
-    pub(crate) host: String,
-    /// Where exactly, in the world's words, if it has a choice.
-    pub(crate) place: Option<String>,
-    /// On which network that host is to be.
-    pub(crate) network: Network,
-    /// The folder of an agent that is running already, to which the connection has broken.
-    pub(crate) again: Option<PathBuf>,
-    /// The run for which alone this program is brought there, by when it began. None: it may stay for the next.
-    pub(crate) run: Option<i64>,
-    /// Whose clocks are skewed there.
-    pub(crate) clocks: Whose,
-    /// Whether what it has on its disk is to outlast a power loss.
-    pub(crate) keeps: bool,
-    /// How much it is to have.
-    pub(crate) size: Size,
-}
 
 /// Starts agents for all runs of this program, as long as there are any.
 pub(crate) struct Broker {
@@ -63,7 +39,11 @@ pub(crate) struct Broker {
     running: Arc<AtomicUsize>,
     /// Removes the folder if this program is killed.
     heir: Option<Child>,
+    launchers: Arc<Launchers>,
 }
+
+/// The launchers of the backends in use, by backend name.
+type Launchers = Mutex<BTreeMap<&'static str, &'static dyn World>>;
 
 static BROKER: Mutex<Weak<Broker>> = Mutex::new(Weak::new());
 
@@ -87,23 +67,30 @@ impl Broker {
             over: Arc::default(),
             running: Arc::default(),
             heir: heir(&folder).ok(),
+            launchers: Arc::default(),
         });
-        let (over, running) = (broker.over.clone(), broker.running.clone());
+        let (over, running, launchers) = (broker.over.clone(), broker.running.clone(), broker.launchers.clone());
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 if over.load(Ordering::SeqCst) {
                     return;
                 }
-                let (folder, over, running) = (folder.clone(), over.clone(), running.clone());
+                let (folder, over, running, launchers) =
+                    (folder.clone(), over.clone(), running.clone(), launchers.clone());
                 running.fetch_add(1, Ordering::SeqCst);
                 thread::spawn(move || {
-                    serve(stream, &folder, &over);
+                    serve(stream, &folder, &over, &launchers);
                     running.fetch_sub(1, Ordering::SeqCst);
                 });
             }
         });
         *known = Arc::downgrade(&broker);
         Ok(broker)
+    }
+
+    /// Lets the sandbox request agents from `launcher`.
+    pub(crate) fn register(&self, launcher: &'static dyn World) {
+        lock(&self.launchers).insert(launcher.name(), launcher);
     }
 }
 
@@ -157,7 +144,7 @@ fn sweep() {
 }
 
 /// The folder of this program's broker, as seen from outside.
-pub(crate) fn own_folder() -> io::Result<PathBuf> {
+pub fn own_folder() -> io::Result<PathBuf> {
     Ok(folder_of(&Identity::own()?.to_string()))
 }
 
@@ -189,7 +176,7 @@ pub(crate) fn monitor(host: &str) -> io::Result<PathBuf> {
 }
 
 /// What that is called in the broker's folder.
-pub(crate) fn monitor_of(host: &str) -> String {
+pub fn monitor_of(host: &str) -> String {
     format!("{host}.monitor")
 }
 
@@ -198,8 +185,8 @@ fn errors(host: &str) -> String {
 }
 
 /// Starts a command for whoever is at the other end of the stream, and waits for its end.
-fn serve(mut stream: UnixStream, folder: &Path, over: &AtomicBool) {
-    let started = asked(&mut stream).and_then(|wanted| start(&wanted, &stream, folder));
+fn serve(mut stream: UnixStream, folder: &Path, over: &AtomicBool, launchers: &Launchers) {
+    let started = asked(&mut stream).and_then(|wanted| start(&wanted, &stream, folder, launchers));
     let (mut child, grace) = match started {
         Ok(child) => child,
         Err(why) => {
@@ -234,8 +221,14 @@ fn asked(stream: &mut UnixStream) -> Result<Wanted, String> {
 }
 
 /// Starts it. Says also how long it may take to end.
-fn start(wanted: &Wanted, stream: &UnixStream, folder: &Path) -> Result<(Child, Duration), String> {
-    let world = world::named(&wanted.world).ok_or_else(|| format!("there is no world {:?}", wanted.world))?;
+fn start(
+    wanted: &Wanted,
+    stream: &UnixStream,
+    folder: &Path,
+    launchers: &Launchers,
+) -> Result<(Child, Duration), String> {
+    let world = lock(launchers).get(wanted.world.as_str()).copied();
+    let world = world.ok_or_else(|| format!("there is no world {:?}", wanted.world))?;
     let mut command = world.command(wanted)?;
     let end = || stream.try_clone().map(|stream| Stdio::from(OwnedFd::from(stream))).map_err(|e| e.to_string());
     let errors = File::create(folder.join(errors(&wanted.host))).map_err(|e| e.to_string())?;

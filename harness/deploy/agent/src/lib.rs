@@ -1,56 +1,43 @@
-//! Back ends whose nodes are elsewhere: in containers, in virtual machines, on hosts reached by SSH.
+//! The shared implementation of the remote backends: Docker, QEMU and SSH.
 //!
-//! They have one thing in common, and differ in little else: **a command whose standard input and output lead to an
-//! agent**, which is this same program on the other side. `docker run -i …`, `ssh …` and a machine's serial port are
-//! such commands.
+//! A remote backend implements [`World`]: it supplies a command whose standard input and output are connected to an
+//! *agent*, which is this same program on the remote host. [`Far`] turns that into a complete backend.
 //!
 //! ```text
-//!  outside               inside the sandbox                       elsewhere
-//!  broker ── starts ──►  docker run -i … duress agent  ═══════►  agent, in a sandbox of its own
-//!                        Line ◄──── messages ───────────────────►  ├ host n1: processes, clocks, disks
-//!                         │ └ frames ► stand-in of n1 on the fabric └ frames of its interface
-//!                        clients, fabric, probes, as ever
+//!  outside               inside the sandbox                        remote host
+//!  broker ── starts ──►  docker run -i … duress agent  ═════════►  agent, in its own sandbox
+//!                        connection ◄──── RPC ──────────────────►  ├ host n1: processes, clocks, disks
+//!                         │ └ frames ► proxy of n1 on the fabric   └ frames of its interface
+//!                        clients, fabric, probes
 //! ```
 //!
-//! - The **agent** ([`agent`]) makes one host as the local back end does, and does to it what it is asked. When its
-//!   controller is gone, so is everything that it has made.
-//! - The **fabric** stays where the harness is: every frame between hosts crosses it, so all faults of links, their
-//!   evidence and captures are those of the local back end.
-//! - Unless hosts are to stay on their own network: then there is an agent for every host, those of clients here, and
-//!   packets are filtered where they arrive ([`underlay`]).
-//! - The **broker** is outside the sandbox, from where containers and networks can be reached.
-//! - Each world is a [`World`](world::World): what it needs, and that command.
-//!
-//! A program that is carried elsewhere brings its libraries along ([`program`]), so it needs nothing there but a
-//! kernel.
+//! - `protocol` defines the requests and their framing.
+//! - `server` is the agent. It creates one host as the local backend does, executes requests on it, and removes
+//!   everything when its controller disappears.
+//! - `connection` is the controller's RPC client for one agent.
+//! - `deployment` implements the deployment traits over one connection per host. The fabric stays in the controller,
+//!   so network faults, evidence and captures are those of the local backend. If the hosts stay on their own network,
+//!   client hosts get agents too, and nftables filters packets on the nodes' hosts.
+//! - [`broker`] launches agents from outside the sandbox, where container engines and networks are reachable.
+//! - [`executable`] packs this program with its libraries, so that a remote host needs only a kernel.
 
-mod agent;
-mod ask;
-mod broker;
-mod calls;
-mod docker;
-mod groups;
-mod kernel_clocks;
-mod line;
-mod machine;
-mod mishaps;
-mod monitor;
-mod program;
-mod sidecar_logs;
-mod site;
-mod ssh;
-mod stream;
-mod underlay;
-mod vm;
-mod world;
+mod backend;
+pub mod broker;
+pub mod command;
+mod connection;
+mod deployment;
+pub mod executable;
+mod launcher;
+mod protocol;
+mod server;
+mod sync;
+mod time;
 
-use duress_deploy_api::Backend;
-
-pub use agent::{again, agent};
-pub use docker::{Leftover, image_starts, leftovers};
-pub use machine::machine;
-
-use world::Far;
-
-/// All of them.
-pub static BACKENDS: &[&dyn Backend] = &[&Far(docker::Docker), &Far(vm::Machines), &Far(ssh::Ssh)];
+pub use backend::Far;
+pub use deployment::host_network::packet_filter_unsupported;
+pub use launcher::{Wanted, World};
+pub use server::host_network::filter::packet_filter_error;
+pub use server::kernel_clocks::{KERNEL_CLOCKS_PARAMETER, KernelClocks};
+pub use server::{FOLDER, ON_THEIR_NETWORK, again, agent};
+pub use sync::lock;
+pub use time::now;

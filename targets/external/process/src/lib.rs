@@ -1,32 +1,29 @@
-//! Any program as a target: `target: {kind: exec, …}`.
+//! The `exec` target, which tests any program.
 //!
-//! A scenario says how a node is started, how one sees that it is ready and what role it has, and who asks
-//! it: a program of the user's that speaks JSON lines, or HTTP as declared.
+//! A scenario states how to start a node, how to detect its readiness and role, and which client to use.
 //!
-//! - [`fill`] fills placeholders in, [`options`] is what can be said, [`plan`] reads it and finds mistakes.
-//! - [`start`] is how a node's programs are started.
-//! - [`attendant`] watches one node, from beside it; [`look`] is how it looks.
-//! - [`clients`] asks the nodes.
-//! - [`compose`] takes nodes from a Compose file.
-//! - [`maelstrom`] is for nodes that were written for that tool.
-//! - [`starts`] are scenarios to begin from.
+//! - [`options`] declares the scenario's options, and `plan` validates them and replaces their placeholders.
+//! - `launch` builds a node's command line.
+//! - `monitor` watches one node from a separate process on its host, using `probe` and `sidecars`.
+//! - `templates` holds the scenarios for `duress init`.
 //!
-//! Nothing here knows where the hosts come from or what is done to them.
+//! The clients are in `duress-clients`. The `compose` and `maelstrom` targets build on the items exported here. This
+//! crate knows nothing of backends or faults.
 
-mod attendant;
-mod clients;
-mod compose;
-mod fill;
-mod kit;
-mod look;
-mod maelstrom;
-mod options;
+mod launch;
+mod monitor;
+pub mod options;
 mod plan;
+mod probe;
 mod sidecars;
-mod start;
-mod starts;
+mod target;
+mod templates;
 
 use duress_adapter::Kit;
 
+pub use monitor::{Attendant, listening, say};
+pub use plan::{Look, Role, Step, anywhere, role};
+pub use target::{Exec, declared_facts, facts};
+
 /// The targets of this crate.
-pub static KITS: &[&'static dyn Kit] = &[&kit::Exec, &compose::Compose, &maelstrom::Maelstrom];
+pub static TARGETS: &[&dyn Kit] = &[&Exec];

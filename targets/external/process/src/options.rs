@@ -1,8 +1,7 @@
-//! What can be said about a target of programs.
+//! The options of an `exec` target. The public ones describe a target as a whole, and `compose` shares them.
 
+use duress_clients::CLIENT;
 use duress_core::plugin::{Opt, Shrink};
-
-use crate::clients::options::CLIENT;
 
 const SETUP: &[Opt] = &[
     Opt::words("run", "The program and its arguments. It is repeated until it ends with status 0."),
@@ -104,27 +103,34 @@ const GROUP: &[Opt] = &[
     STOPS,
 ];
 
-/// What is said of a target as a whole, whatever its nodes are started from.
-const HERE: Opt = Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given.");
-const ROLES: Opt = Opt::group(
+/// The directory that `{here}` expands to.
+pub const HERE: Opt = Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given.");
+/// How to read a node's role.
+pub const ROLES: Opt = Opt::group(
     "role",
     ROLE,
     "How one sees what role a node has, so that faults can hit the primary and a split brain is found.",
 );
-const CLIENTS: Opt = Opt::group("client", CLIENT, "Who asks the nodes.");
-const QUORUM: Opt = Opt {
+/// The client configuration.
+pub const CLIENTS: Opt = Opt::group("client", CLIENT, "Who asks the nodes.");
+/// The number of nodes that the target needs to stay available.
+pub const QUORUM: Opt = Opt {
     shrink: Shrink::AtMost("nodes"),
     ..Opt::integer("quorum", 1..=32, 1, "With how many nodes, whichever they are, it promises to serve.").unset()
 };
-const SETTLE: Opt = Opt::millis(
+/// The time to converge after the last fault.
+pub const SETTLE: Opt = Opt::millis(
     "settle",
     0..=600_000,
     0,
     "How long after the last fault its nodes have to tell each other everything, before they are asked a last time.",
 );
-const PROMISES: Opt = Opt::phrase("promises", "What it promises, in your words.");
-const ASSUMES: Opt = Opt::phrase("assumes", "Under which conditions.");
-const ENDS: Opt = Opt::choice(
+/// The guarantee that the target claims.
+pub const PROMISES: Opt = Opt::phrase("promises", "What it promises, in your words.");
+/// The assumptions of the guarantee.
+pub const ASSUMES: Opt = Opt::phrase("assumes", "Under which conditions.");
+/// Whether a node may exit on its own.
+pub const ENDS: Opt = Opt::choice(
     "ends",
     &[("finding", "a broken promise"), ("expected", "on record, and no more")],
     "What it is if a node ends by itself.",
@@ -158,23 +164,31 @@ pub(crate) static OPTIONS: &[Opt] = &[
     ENDS,
 ];
 
-/// The same where a Compose file says how nodes are started.
-pub(crate) static COMPOSED: &[Opt] = &[
-    Opt::file("file", "The Compose file."),
-    Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),
-    Opt::words("env_files", "Files of variables to interpolate. The default is `.env` next to `file`."),
-    Opt::words("profiles", "The Compose profiles to activate. The default is `COMPOSE_PROFILES`."),
-    Opt::words("jobs", "One-shot services that must exit with status 0 before the workload starts."),
-    Opt::words("asks", "The services that clients ask; those that publish ports unless it is given."),
-    Opt::integer("port", 1..=65_535, 1, "The container port that clients use. The default is the first published one.")
-        .unset(),
-    HERE,
-    Opt::millis("within", 100..=600_000, 60_000, "How long nodes may take to become ready."),
-    ROLES,
-    CLIENTS,
-    Opt { shrink: Shrink::Never, ..QUORUM },
-    SETTLE,
-    PROMISES,
-    ASSUMES,
-    ENDS,
-];
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use duress_core::plugin::{Kind, Opts, Value};
+
+    use super::*;
+
+    fn group(name: &str, given: &[(&str, Value)]) -> Value {
+        let Some(Kind::Group(options)) = OPTIONS.iter().find(|option| option.name == name).map(|option| option.kind)
+        else {
+            panic!("{name} is a group of options")
+        };
+        Value::Group(Opts::with(options, given))
+    }
+
+    #[test]
+    fn postgres_uses_the_port_of_the_target_unless_that_serves_http() {
+        let client = group("client", &[("postgres", Value::Pairs(vec![("read".into(), "SELECT 1".into())]))]);
+        let port = |ready: &[(&str, Value)]| {
+            let given = [("port", Value::Integer(8008)), ("client", client.clone()), ("ready", group("ready", ready))];
+            let planned = clients(&Opts::with(OPTIONS, &given), &[("n1".into(), Ipv4Addr::LOCALHOST)]).unwrap();
+            serde_json::to_value(planned).unwrap()["asking"]["Postgres"]["node_ports"][0].clone()
+        };
+        assert_eq!(port(&[]), 8008);
+        assert_eq!(port(&[("http", Value::Text("/health".into()))]), 5432);
+    }
+}

@@ -6,6 +6,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_clients::placeholders::{Around, NAMES, group};
+use duress_clients::settings::{Filled, at, needed, pairs, port, words};
 use duress_core::history::Host;
 use duress_core::plugin::{Group, Opts, Problem};
 use nix::sys::signal::Signal;
@@ -13,16 +15,18 @@ use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-pub(crate) use crate::clients::plan::clients;
-use crate::fill::{Around, NAMES, group};
-
 /// Where something looks: at a node of this address.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Look {
+pub enum Look {
     /// Whether a port takes connections.
     Tcp(u16),
     /// What a path answers.
-    Http { port: u16, path: String },
+    Http {
+        /// The node's HTTP port.
+        port: u16,
+        /// The path to request.
+        path: String,
+    },
     /// Which line of the log is like this.
     Log(String),
     /// What a program says.
@@ -31,7 +35,7 @@ pub(crate) enum Look {
 
 /// A command of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Step {
+pub struct Step {
     pub(crate) run: Vec<String>,
     pub(crate) again: bool,
     pub(crate) within: Duration,
@@ -39,7 +43,7 @@ pub(crate) struct Step {
 
 /// How a role is seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Role {
+pub struct Role {
     pub(crate) look: Look,
     pub(crate) role: Option<String>,
     pub(crate) term: Option<String>,
@@ -65,34 +69,6 @@ pub(crate) struct Node {
     pub(crate) stop: (i32, Duration),
     pub(crate) setup: Vec<Step>,
     pub(crate) role: Option<Role>,
-}
-
-/// Fills in one option's text; a mistake is where that is.
-pub(crate) type Filled<T> = Result<T, Problem>;
-
-pub(crate) fn at<T>(path: impl Into<String>, found: Result<T, String>) -> Filled<T> {
-    found.map_err(|message| {
-        let path = path.into();
-        Problem::at(path.clone(), format!("target.{path}: {message}"))
-    })
-}
-
-pub(crate) fn words(around: &Around<'_>, options: &Opts, name: &str, path: &str) -> Filled<Vec<String>> {
-    let each = options.words(name).iter().enumerate();
-    each.map(|(number, word)| at(format!("{path}.{number}"), around.fill(word))).collect()
-}
-
-pub(crate) fn pairs(around: &Around<'_>, options: &Opts, name: &str, path: &str) -> Filled<Vec<(String, String)>> {
-    let each = options.pairs(name).iter();
-    each.map(|(key, text)| Ok((key.to_string(), at(format!("{path}.{key}"), around.fill(text))?))).collect()
-}
-
-pub(crate) fn port(options: &Opts) -> Option<u16> {
-    options.maybe_integer("port").map(|port| port as u16)
-}
-
-pub(crate) fn needed(port: Option<u16>, path: &str) -> Filled<u16> {
-    port.ok_or_else(|| Problem::at(path, format!("target.{path} needs a port")).suggest("give `target.port`"))
 }
 
 fn pattern(text: &str, path: &str) -> Filled<String> {
@@ -123,7 +99,8 @@ fn look(around: &Around<'_>, options: &Opts, path: &str) -> Filled<Option<Look>>
     Ok(found.pop())
 }
 
-pub(crate) fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
+/// Validates `target.role` for one node.
+pub fn role(around: &Around<'_>, options: &Opts) -> Filled<Role> {
     let Some(look) = look(around, options, "role")? else {
         let problem = Problem::at("role", "target.role doesn't say how to look");
         return Err(problem.suggest("give one of `http`, `command` and `log`"));
@@ -322,6 +299,6 @@ fn is_file_name(name: &str) -> bool {
 }
 
 /// Names and addresses for looking at options before there are hosts.
-pub(crate) fn anywhere(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
+pub fn anywhere(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
     groups.iter().flat_map(Group::names).map(|name| (name, Ipv4Addr::LOCALHOST)).collect()
 }

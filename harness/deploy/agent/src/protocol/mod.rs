@@ -1,0 +1,9 @@
+//! The RPC protocol between the controller and an agent: requests, framing, heartbeats and resumption.
+
+mod host_network;
+mod request;
+pub(crate) mod sidecar_logs;
+pub(crate) mod stream;
+
+pub(crate) use host_network::{Arrival, OfNetwork, Way};
+pub(crate) use request::{Ask, OfDisk, OfProcess, said};

@@ -1,0 +1,125 @@
+//! Containers for targets whose nodes bring their own images, such as the services of a Compose file.
+//!
+//! The containers of one run share an anonymous volume. The first one creates it and the others inherit it, so the
+//! engine removes it with the last of them, even if the controller was killed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::process::Command;
+use std::sync::{Mutex, OnceLock};
+
+use duress_agent::command::{fed, printed};
+use duress_agent::lock;
+use duress_deploy_api::Image;
+
+/// Where the shared volume is mounted.
+const SHARED: &str = "/.duress/shared";
+
+/// The flags of `docker run` that an image reference may set.
+#[rustfmt::skip]
+const FLAGS: [&str; 12] = [
+    "cpu-period", "cpu-quota", "cpu-shares", "cpus", "cpuset-cpus", "memory", "memory-reservation", "memory-swap",
+    "memory-swappiness", "oom-score-adj", "pids-limit", "ulimit",
+];
+
+/// An image with the options for its container: `IMAGE[#NAME=VALUE[&NAME=VALUE]…]`.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Reference<'a> {
+    pub(crate) image: &'a str,
+    pub(crate) flags: Vec<String>,
+    /// `always` or `never`; by default an image is pulled if it is missing.
+    pull: Option<&'a str>,
+    /// Identifies the containers that share a volume.
+    pub(crate) project: Option<&'a str>,
+}
+
+impl<'a> Reference<'a> {
+    pub(crate) fn parse(text: &'a str) -> Result<Reference<'a>, String> {
+        let (image, options) = text.split_once('#').unwrap_or((text, ""));
+        let mut reference = Reference { image, ..Reference::default() };
+        for option in options.split('&').filter(|option| !option.is_empty()) {
+            match option.split_once('=') {
+                Some(("pull", policy @ ("always" | "never"))) => reference.pull = Some(policy),
+                Some(("project", project)) => reference.project = Some(project),
+                Some((flag, _)) if FLAGS.contains(&flag) => reference.flags.push(format!("--{option}")),
+                _ => return Err(format!("unknown container option `{option}` for the image {image}")),
+            }
+        }
+        Ok(reference)
+    }
+}
+
+/// The reference for a node's container, which names the project of this run.
+pub(crate) fn place(image: &Image) -> String {
+    // Each run has a process of its own.
+    static PROJECT: OnceLock<i64> = OnceLock::new();
+    let separator = if image.image.contains('#') { '&' } else { '#' };
+    format!("{}{separator}project={}", image.image, PROJECT.get_or_init(duress_agent::now))
+}
+
+/// Builds or pulls the images before the run, while no deadline applies.
+pub(crate) fn provide_images(engine: &str, images: &[Image]) -> Result<(), String> {
+    let mut provided = BTreeSet::new();
+    // A service may use the image that another one builds.
+    let (built, others): (Vec<_>, Vec<_>) = images.iter().partition(|image| !image.build.is_empty());
+    for Image { image, build, .. } in built.into_iter().chain(others) {
+        let Reference { image, pull, .. } = Reference::parse(image)?;
+        let is_present =
+            || printed(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", image])).is_ok();
+        if !provided.insert(image) {
+            continue;
+        } else if !build.is_empty() {
+            let _ = writeln!(io::stderr(), "building the image {image}");
+            build_image(engine, image, build).map_err(|why| format!("the image {image} can't be built: {why}"))?;
+        } else if pull == Some("always") || !is_present() {
+            if pull == Some("never") {
+                return Err(format!("the image {image} is missing, and its pull policy is `never`"));
+            }
+            let _ = writeln!(io::stderr(), "pulling the image {image}");
+            let pulled = printed(Command::new(engine).args(["pull", "--quiet", image]));
+            pulled.map_err(|why| format!("the image {image} can't be pulled: {why}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// A value of `--file` with a line break in it is the text of the Dockerfile.
+fn build_image(engine: &str, tag: &str, arguments: &[String]) -> Result<String, String> {
+    let inline = arguments.windows(2).position(|pair| pair[0] == "--file" && pair[1].contains('\n')).map(|at| at + 1);
+    let mut command = Command::new(engine);
+    command.args(["build", "--quiet", "--tag", tag]);
+    command.args(arguments.iter().enumerate().map(|(at, argument)| if Some(at) == inline { "-" } else { argument }));
+    match inline {
+        Some(at) => fed(&mut command, arguments[at].as_bytes()),
+        None => printed(&mut command),
+    }
+}
+
+/// Completes and runs a `create` command, and returns the command that starts the container. `rest` is the image and
+/// its arguments.
+pub(crate) fn create(engine: &str, project: &str, mut create: Command, rest: &[&str]) -> Result<Command, String> {
+    static FIRST_CONTAINERS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+    let mut first_containers = lock(&FIRST_CONTAINERS);
+    match first_containers.get(project) {
+        Some(first) => create.args(["--volumes-from", first]),
+        None => create.args(["--volume", SHARED]),
+    };
+    let container = printed(create.args(rest))?;
+    first_containers.entry(project.into()).or_insert_with(|| container.clone());
+    let mut start = Command::new(engine);
+    start.args(["start", "--attach", "--interactive", &container]);
+    Ok(start)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_may_set_only_resource_limits() {
+        let reference = Reference::parse("db:1#memory=9&ulimit=nofile=1:2&pull=never&project=7").unwrap();
+        let flags = vec!["--memory=9".into(), "--ulimit=nofile=1:2".into()];
+        assert_eq!(reference, Reference { image: "db:1", flags, pull: Some("never"), project: Some("7") });
+        assert!(Reference::parse("db#privileged=true").is_err());
+    }
+}

@@ -1,0 +1,151 @@
+//! The first process of a virtual machine: makes the system fit for an agent, starts it, and turns the machine off when
+//! it has ended.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use duress_agent::KernelClocks;
+use duress_agent::executable::PROGRAM;
+use nix::kmod::{ModuleInitFlags, finit_module};
+use nix::mount::{MsFlags, mount, umount};
+use nix::sys::reboot::{RebootMode, reboot};
+use nix::unistd::{chdir, chroot, getpid};
+
+use crate::launcher::{FOLDER, KEPT, MODULES, PORT};
+
+/// How long the port may take to appear.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The user's disk, if the machine has one; its partitions begin with the same.
+const DISK: &str = "/dev/vda";
+/// Where the agent keeps what is the run's.
+const RUNS: &str = "/tmp";
+/// Where programs are on most systems.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// That a module is compressed (`MODULE_INIT_COMPRESSED_FILE`).
+const COMPRESSED: u32 = 4;
+
+/// Serves as a machine's first process. Returns only if this is none.
+///
+/// # Errors
+/// If it isn't.
+pub fn machine() -> io::Result<()> {
+    if getpid().as_raw() != 1 {
+        return Err(io::Error::other("only the first process of a virtual machine does this"));
+    }
+    if let Err(error) = serve() {
+        eprintln!("duress: this machine is of no use: {error}");
+    }
+    // Nothing on it is to be kept.
+    reboot(RebootMode::RB_POWER_OFF).map(|never| match never {}).map_err(io::Error::from)
+}
+
+fn serve() -> io::Result<()> {
+    let nothing = None::<&str>;
+    for (kind, place) in [("devtmpfs", "/dev"), ("proc", "/proc"), ("sysfs", "/sys"), ("tmpfs", "/tmp")] {
+        mount(Some(kind), place, Some(kind), MsFlags::empty(), nothing)?;
+    }
+    fs::create_dir_all("/dev/shm")?;
+    // Laid over by the hosts' names.
+    fs::write("/etc/hosts", "127.0.0.1 localhost\n")?;
+    let mut modules: Vec<PathBuf> = fs::read_dir(MODULES)?.flatten().map(|entry| entry.path()).collect();
+    modules.sort();
+    for path in modules {
+        let flags = match path.extension().is_some_and(|end| end == "ko") {
+            true => ModuleInitFlags::empty(),
+            false => ModuleInitFlags::from_bits_retain(COMPRESSED),
+        };
+        if let Err(error) = finit_module(File::open(&path)?, c"", flags) {
+            eprintln!("duress: {}: {error}", path.display());
+        }
+    }
+    let port = File::options().read(true).write(true).open(port()?)?;
+    let kept = kept_disk()?;
+    if Path::new(DISK).exists() && kept.as_deref() != Some(Path::new(DISK)) {
+        go_over()?;
+    }
+    if let Some(disk) = kept {
+        mount(Some(&disk), RUNS, Some("ext4"), MsFlags::empty(), None::<&str>)?;
+    }
+    if KernelClocks::here().is_some() {
+        // Nobody sets them from a user namespace, and root's sandbox does without one where there is none to be had.
+        fs::write("/proc/sys/user/max_user_namespaces", "0")?;
+    }
+    let mut agent = Command::new(format!("{FOLDER}/{PROGRAM}"));
+    // The libraries that were needed to come this far are no others' business.
+    agent.env_remove("LD_LIBRARY_PATH").env("PATH", PATH);
+    // It is the same each time that the machine boots.
+    agent.env("TMPDIR", RUNS).env(duress_agent::FOLDER, Path::new(RUNS).join("duress-run"));
+    agent.arg("agent").stdin(port.try_clone()?).stdout(port);
+    let status = agent.status()?;
+    eprintln!("duress: the agent ended with {status}");
+    Ok(())
+}
+
+/// The disk with what outlasts a power loss, if the machine has one.
+fn kept_disk() -> io::Result<Option<PathBuf>> {
+    for entry in fs::read_dir("/sys/class/block")?.flatten() {
+        if fs::read_to_string(entry.path().join("serial")).is_ok_and(|serial| serial.trim() == KEPT) {
+            return Ok(Some(Path::new("/dev").join(entry.file_name())));
+        }
+    }
+    Ok(None)
+}
+
+/// Makes the user's disk the root of everything, with this program on it. Nothing that is changed there outlives the
+/// machine.
+fn go_over() -> io::Result<()> {
+    const ROOT: &str = "/root";
+    let nothing = None::<&str>;
+    fs::create_dir_all(ROOT)?;
+    // The disk itself, or one of its partitions.
+    let parts = fs::read_dir("/sys/class/block")?.flatten().map(|entry| Path::new("/dev").join(entry.file_name()));
+    let mut parts: Vec<PathBuf> = parts.filter(|part| part.to_string_lossy().starts_with(DISK)).collect();
+    parts.sort();
+    let holds_programs = |part: &PathBuf| {
+        let mounted =
+            ["ext4", "xfs"].iter().any(|kind| mount(Some(part), ROOT, Some(*kind), MsFlags::empty(), nothing).is_ok());
+        let found = mounted && ["usr", "bin", "sbin"].iter().any(|folder| Path::new(ROOT).join(folder).is_dir());
+        if mounted && !found {
+            // Nobody uses it.
+            let _ = umount(ROOT);
+        }
+        found
+    };
+    if !parts.iter().any(holds_programs) {
+        return Err(io::Error::other("no file system on its disk (ext4 or xfs) has programs on it"));
+    }
+    for place in [FOLDER, "/dev", "/proc", "/sys"] {
+        let there = format!("{ROOT}{place}");
+        fs::create_dir_all(&there)?;
+        mount(Some(place), there.as_str(), nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing)?;
+    }
+    for folder in ["/tmp", "/etc", "/run"] {
+        fs::create_dir_all(format!("{ROOT}{folder}"))?;
+    }
+    chdir(ROOT)?;
+    mount(Some("."), "/", nothing, MsFlags::MS_MOVE, nothing)?;
+    chroot(".")?;
+    chdir("/")?;
+    if !Path::new("/etc/hosts").exists() {
+        fs::write("/etc/hosts", "127.0.0.1 localhost\n")?;
+    }
+    Ok(())
+}
+
+/// The port that leads to the controller, once it is there.
+fn port() -> io::Result<PathBuf> {
+    let deadline = Instant::now() + PATIENCE;
+    while Instant::now() < deadline {
+        for entry in fs::read_dir("/sys/class/virtio-ports").into_iter().flatten().flatten() {
+            let device = PathBuf::from("/dev").join(entry.file_name());
+            if fs::read_to_string(entry.path().join("name")).is_ok_and(|name| name.trim() == PORT) && device.exists() {
+                return Ok(device);
+            }
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    Err(io::Error::new(io::ErrorKind::TimedOut, "the port to the controller did not appear"))
+}

@@ -1,0 +1,168 @@
+//! What a virtual machine boots: a kernel, and a file system with this program and some of the kernel's modules.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use duress_agent::command::setting;
+use duress_agent::executable::Carried;
+use duress_agent::{broker, lock};
+
+use super::{FOLDER, KERNEL, MODULES, NEEDED, make_disk};
+
+/// A kernel, and where its modules are.
+pub(super) struct Kernel {
+    pub(super) image: PathBuf,
+    modules: PathBuf,
+}
+
+impl Kernel {
+    /// The one that the user names, or the newest that can be read.
+    pub(super) fn find() -> Result<Kernel, String> {
+        let how = format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL}=/boot/vmlinuz-…");
+        let named = setting(KERNEL).map(PathBuf::from);
+        let found = || {
+            let boot = fs::read_dir("/boot").ok()?;
+            let all = boot.flatten().map(|entry| entry.path());
+            all.filter(|path| version(path).is_some() && fs::File::open(path).is_ok()).max()
+        };
+        let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {how}"))?;
+        let version = version(&image).ok_or_else(|| format!("{} is not called vmlinuz-…", image.display()))?;
+        // Beside /boot, wherever that is.
+        let root = image.parent().and_then(Path::parent).unwrap_or(Path::new("/"));
+        let modules = root.join("lib/modules").join(version);
+        match modules.join("modules.dep").is_file() {
+            true => Ok(Kernel { image, modules }),
+            false => Err(format!("the kernel {} has no modules in {}; {how}", image.display(), modules.display())),
+        }
+    }
+
+    /// Whether it can use a disk of ours before it has any module, as those made for clouds can.
+    fn boots_from_disks(&self) -> bool {
+        let built_in = fs::read_to_string(self.modules.join("modules.builtin")).unwrap_or_default();
+        ["/nvme.ko", "/ext4.ko"].iter().all(|name| built_in.lines().any(|line| line.ends_with(name)))
+    }
+
+    /// The modules that a machine needs, each after those that it needs itself. What is not there is built in.
+    fn needed(&self, for_disks: &[&str]) -> Result<Vec<PathBuf>, String> {
+        let list = fs::read_to_string(self.modules.join("modules.dep")).map_err(|e| e.to_string())?;
+        let mut files: Vec<PathBuf> = Vec::new();
+        for name in NEEDED.iter().chain(for_disks) {
+            let is_it = |path: &str| {
+                let file = path.rsplit('/').next().unwrap_or_default();
+                file.split('.').next().is_some_and(|found| found.replace('-', "_") == *name)
+            };
+            let Some((file, needs)) =
+                list.lines().filter_map(|line| line.split_once(':')).find(|(file, _)| is_it(file))
+            else {
+                continue;
+            };
+            // Those needed most come last there.
+            for path in needs.split_whitespace().rev().chain([file]) {
+                let path = self.modules.join(path);
+                if !files.contains(&path) {
+                    files.push(path);
+                }
+            }
+        }
+        Ok(files)
+    }
+}
+
+fn version(image: &Path) -> Option<&str> {
+    image.file_name()?.to_str()?.strip_prefix("vmlinuz-")
+}
+
+/// The file system that machines start with.
+pub(super) enum Root {
+    /// On a disk, of which only that is read which is used.
+    Disk(PathBuf),
+    /// In an archive, which any kernel unpacks. Meanwhile all of it is in memory twice.
+    Archive(PathBuf),
+}
+
+impl Root {
+    /// With modules for disks as far as they are needed. Made once for each run of this program, and gone with its
+    /// broker's folder.
+    pub(super) fn of(kernel: &Kernel, for_disks: &[&str]) -> Result<Root, String> {
+        static MAKING: Mutex<()> = Mutex::new(());
+        let _making = lock(&MAKING);
+        let tree = broker::own_folder().map_err(|e| e.to_string())?.join(format!("root-{}", for_disks.len()));
+        let (disk, archive) = (tree.with_extension("ext4"), tree.with_extension("cpio"));
+        if !disk.is_file() && !archive.is_file() {
+            let entries = entries(kernel, for_disks)?;
+            // Without `mke2fs` there is an archive, too.
+            if !kernel.boots_from_disks() || on_disk(&entries, &tree, &disk).is_err() {
+                let mut all = Archive::default();
+                for (name, content) in &entries {
+                    let mode = if content.is_some() { 0o100_755 } else { 0o40_755 };
+                    all.add(name, mode, content.as_deref().unwrap_or_default());
+                }
+                fs::write(&archive, all.end()).map_err(|e| format!("can't write {}: {e}", archive.display()))?;
+            }
+        }
+        Ok(if archive.is_file() { Root::Archive(archive) } else { Root::Disk(disk) })
+    }
+}
+
+/// A path, and the file's content; a folder has none.
+type Entry = (String, Option<Vec<u8>>);
+
+fn entries(kernel: &Kernel, for_disks: &[&str]) -> Result<Vec<Entry>, String> {
+    let (folder, modules) = (&FOLDER[1..], &MODULES[1..]);
+    let mut all =
+        Vec::from(["dev", "proc", "sys", "tmp", "etc", "run", folder, modules].map(|name| (name.into(), None)));
+    let program = Carried::own()?.in_folder(FOLDER).files;
+    all.extend(program.into_iter().map(|(name, bytes)| (format!("{folder}/{name}"), Some(bytes))));
+    for (place, path) in kernel.needed(for_disks)?.iter().enumerate() {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let bytes = fs::read(path).map_err(|e| format!("can't read {}: {e}", path.display()))?;
+        all.push((format!("{modules}/{place:03}-{name}"), Some(bytes)));
+    }
+    Ok(all)
+}
+
+/// Makes a disk of them, by way of a folder.
+fn on_disk(entries: &[Entry], tree: &Path, disk: &Path) -> io::Result<()> {
+    for (name, content) in entries {
+        let path = tree.join(name);
+        content.as_ref().map_or_else(|| fs::create_dir_all(&path), |bytes| fs::write(&path, bytes))?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
+    }
+    make_disk(disk, Some(tree)).map_err(io::Error::other)?;
+    fs::remove_dir_all(tree)
+}
+
+/// An archive as kernels unpack it: cpio's `newc` (the kernel's Documentation/driver-api/early-userspace/buffer-format).
+#[derive(Default)]
+struct Archive {
+    bytes: Vec<u8>,
+    entries: u32,
+}
+
+impl Archive {
+    fn add(&mut self, name: &str, mode: u32, content: &[u8]) {
+        self.entries += 1;
+        let size = content.len() as u32;
+        // Inode, mode, user, group, links, time, size, device (2), its own device (2), length of the name, checksum.
+        let fields = [self.entries, mode, 0, 0, 1, 0, size, 0, 0, 0, 0, name.len() as u32 + 1, 0];
+        self.bytes.extend_from_slice(b"070701");
+        fields.iter().for_each(|field| self.bytes.extend_from_slice(format!("{field:08X}").as_bytes()));
+        self.bytes.extend_from_slice(name.as_bytes());
+        self.bytes.push(0);
+        self.align();
+        self.bytes.extend_from_slice(content);
+        self.align();
+    }
+
+    fn align(&mut self) {
+        self.bytes.resize(self.bytes.len().next_multiple_of(4), 0);
+    }
+
+    fn end(mut self) -> Vec<u8> {
+        self.add("TRAILER!!!", 0, &[]);
+        self.bytes
+    }
+}

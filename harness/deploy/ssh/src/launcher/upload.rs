@@ -1,0 +1,89 @@
+//! The copy of this program on a host behind SSH: made once for a run, or once for all if it is to be kept.
+//!
+//! Its folder is in a place where others may make folders, too. So nothing is run from one that isn't the user's own.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use duress_agent::command::{fed, printed};
+use duress_agent::executable::{Carried, PROGRAM, THIS_PROGRAM};
+use duress_agent::{lock, now};
+
+use super::{client, in_sh};
+
+/// Tells the host's processor, a place for programs, and the copies there; removes those unused for a week.
+const LOOK: &str = include_str!("inspect.sh");
+
+/// What is done once for each key, by whoever comes first, while others wait. Those who waited share a failure; who comes
+/// later tries again.
+type Once<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
+
+fn once<K: Ord + Clone, T: Clone>(
+    all: &Once<K, T>,
+    key: K,
+    make: impl FnOnce() -> Result<T, String>,
+) -> Result<T, String> {
+    let one = lock(all).entry(key.clone()).or_default().clone();
+    one.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
+}
+
+/// Sees to it that the program is on a host, for one run or for all, and says in which folder.
+///
+/// # Errors
+/// Why it can't be, and what to do about it.
+pub(super) fn on(destination: &str, run: Option<i64>) -> Result<String, String> {
+    static FOLDERS: Once<(String, Option<i64>), String> = Mutex::new(BTreeMap::new());
+    static PROGRAMS: Once<String, Arc<(String, Carried)>> = Mutex::new(BTreeMap::new());
+    once(&FOLDERS, (destination.into(), run), || {
+        let seen = fed(client(destination).arg("sh"), LOOK.as_bytes())?;
+        let said = |what: &'static str| seen.lines().filter_map(move |line| Some(line.split_once(what)?.1));
+        let is_word = |kind: &&str| kind.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let kind = said("duress processor ").find(is_word).ok_or("it doesn't say what its processor is")?;
+        let nowhere = "no program may be put into and run from TMPDIR, /var/tmp or the home folder there";
+        let place = said("duress place ").next().ok_or(nowhere)?;
+        let read = || Carried::for_processor(kind).map(|program| Arc::new((program.hash(), program)));
+        let (hash, program) = &*once(&PROGRAMS, kind.into(), read)?;
+        // Two destinations may be one host.
+        let folder = if run.is_some() { format!("{place}{hash}-{}", now()) } else { format!("{place}{hash}") };
+        if !said("duress copy ").any(|copy| copy == folder) {
+            put(destination, &folder, &program.clone().in_folder(&folder))?;
+        }
+        Ok(folder)
+    })
+}
+
+/// Puts the program into its folder on a host, and sees that it runs there and is what this one is.
+fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String> {
+    // Others may do the same at the same time. Who comes second moves a copy into the folder, which does no harm.
+    let new = format!("{folder}.{}", now());
+    let line = format!(
+        "umask 077; mkdir {new} || exit; tar -xf - -C {new} && mv {new} {folder}; rm -rf {new}; \
+         if [ -z \"$(find {folder} -prune -type d -user $(id -u))\" ]; \
+         then echo {folder} is no folder of this user >&2; exit 1; fi; \
+         {folder}/{PROGRAM} --version 2>&1 || true"
+    );
+    let there = fed(client(destination).arg(in_sh(&line)), &program.archive("", &[])?)?;
+    let here = printed(Command::new(THIS_PROGRAM).arg("--version"))?;
+    // The first word is whatever the program is called.
+    let version = here.split_once(' ').map_or("", |(_, version)| version);
+    if there.lines().any(|line| line.ends_with(version)) {
+        return Ok(());
+    }
+    printed(client(destination).arg(format!("rm -rf {folder}")))?;
+    let there = there.lines().last().unwrap_or_default();
+    Err(format!("this is version {version}, and its copy says {there:?}; `cargo xtask dist` makes one that fits"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_failed_is_tried_again_and_nothing_else() {
+        let all = Once::default();
+        assert!(once(&all, "host", || Err("it is down".into())).is_err());
+        assert_eq!(once(&all, "host", || Ok(1)), Ok(1));
+        assert_eq!(once(&all, "host", || Ok(2)), Ok(1));
+    }
+}

@@ -1,0 +1,9 @@
+//! The `ssh` backend: runs nodes on hosts that are reachable by SSH.
+
+mod launcher;
+
+use duress_agent::Far;
+use duress_deploy_api::Backend;
+
+/// The backend of this crate.
+pub static BACKEND: &dyn Backend = &Far(&launcher::Ssh);

@@ -1,0 +1,108 @@
+//! One operation in progress on a connection of a built-in client.
+
+use std::fmt::Display;
+
+use duress_core::history::{Function, Op, Value};
+use serde::{Deserialize, Serialize};
+
+use crate::failure::{Failure, Redirect, one_line};
+use crate::values::Shape;
+
+/// The request templates of a scenario, by the name of their operation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Templates<T>(pub(crate) Vec<(String, T)>);
+
+impl<T> Templates<T> {
+    /// Looks up a template. `r` and `read` are the same name, and so are `w` and `write`.
+    pub(crate) fn get(&self, name: &str) -> Option<&T> {
+        let function = Function::named(name);
+        self.0.iter().find(|(name, _)| Function::named(name) == function).map(|(_, template)| template)
+    }
+}
+
+impl Templates<String> {
+    /// The statement that begins, commits or rolls back a transaction.
+    pub(crate) fn or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
+        self.get(name).map_or(default, String::as_str)
+    }
+}
+
+/// An operation, the scenario's templates, and the progress that the client has made.
+#[derive(Debug)]
+pub(crate) struct Call<'a, T> {
+    pub(crate) op: &'a Op,
+    pub(crate) templates: &'a Templates<T>,
+    pub(crate) workload: &'a str,
+    /// The redirect that led to this connection.
+    pub(crate) redirect: Option<Redirect>,
+    /// A client sets this before it sends anything that may take effect. Until then every error and timeout is a
+    /// definite failure.
+    pub(crate) may_take_effect: bool,
+    /// The requests and replies so far, if this call is logged.
+    pub(crate) transcript: Option<Vec<String>>,
+}
+
+impl<'a, T> Call<'a, T> {
+    /// The template of an operation or of a transaction's step.
+    pub(crate) fn template(&self, op: &Op) -> Result<&'a T, Failure> {
+        self.templates.get(op.name()).ok_or_else(|| Failure::definite(format_args!("not-declared: {}", op.name())))
+    }
+
+    /// Whether this is a probe without a template, for which a client sends a request of its own.
+    pub(crate) fn is_ping(&self) -> bool {
+        self.op.is_probe() && self.templates.get(self.op.name()).is_none()
+    }
+
+    pub(crate) fn shape(&self, op: &Op) -> Shape {
+        Shape::of(op, self.workload)
+    }
+
+    /// Decodes the reply to the call's operation.
+    pub(crate) fn decode(&self, reply: &Value) -> Result<Value, Failure> {
+        self.shape(self.op).decode(self.op, reply)
+    }
+
+    pub(crate) fn log_request(&mut self, request: impl Display) {
+        self.log("request", request);
+    }
+
+    pub(crate) fn log_reply(&mut self, reply: impl Display) {
+        self.log("reply", reply);
+    }
+
+    /// Logs the result of a command that consists of several requests.
+    pub(crate) fn log_result(&mut self, result: &Result<Value, Failure>) {
+        match result {
+            Ok(value) => self.log_reply(value),
+            Err(failure) => self.log_reply(&failure.message),
+        }
+    }
+
+    fn log(&mut self, label: &str, text: impl Display) {
+        if let Some(transcript) = &mut self.transcript {
+            transcript.push(format!("{label}: {}", one_line(text)));
+        }
+    }
+}
+
+/// The steps of a transaction, each as an operation of its own.
+pub(crate) fn steps(transaction: &Op) -> Result<Vec<Op>, Failure> {
+    let step = |step: &Value| match step.as_sequence() {
+        Some([Value::Text(name) | Value::Keyword(name), key, value]) => {
+            Ok(Op::on(Function::named(name), key.clone(), value.clone()))
+        }
+        _ => Err(Failure::unsendable(format_args!("{step} is not a step of a transaction"))),
+    };
+    transaction.value.as_sequence().unwrap_or_default().iter().map(step).collect()
+}
+
+/// The result of a committed transaction: its steps, with the value of each read filled in from `results`.
+pub(crate) fn committed(transaction: &Op, steps: &[Op], results: Vec<Value>) -> Value {
+    let invoked = transaction.value.as_sequence().unwrap_or_default();
+    let completed =
+        invoked.iter().zip(steps).zip(results).map(|((invoked, step), result)| match invoked.as_sequence() {
+            Some([name, key, _]) if step.f.reads() => Value::Vector(vec![name.clone(), key.clone(), result]),
+            _ => invoked.clone(),
+        });
+    Value::Vector(completed.collect())
+}

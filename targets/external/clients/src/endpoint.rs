@@ -1,0 +1,68 @@
+//! The addresses of nodes, and connections to them with or without TLS.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use duress_core::history::Host;
+use futures_util::FutureExt;
+use tokio::io::BufReader;
+use tokio::net::{TcpStream, lookup_host};
+
+use crate::config::Sentinel;
+use crate::net::Stream;
+use crate::tls::Tls;
+
+/// The names and addresses of all nodes, in the order of their ids.
+#[derive(Clone, Debug)]
+pub(crate) struct Nodes(pub(crate) Vec<(Host, Ipv4Addr)>);
+
+impl Nodes {
+    pub(crate) fn address(&self, node: usize) -> Option<IpAddr> {
+        self.0.get(node).map(|(_, address)| (*address).into())
+    }
+
+    pub(crate) fn index(&self, address: IpAddr) -> Option<usize> {
+        self.0.iter().position(|(_, known)| *known == address)
+    }
+
+    /// The address of a node's name, of an address in text form, or of another host name.
+    pub(crate) async fn resolve(&self, host: &str) -> Option<IpAddr> {
+        match self.0.iter().find(|(name, _)| name == host) {
+            Some((_, address)) => Some((*address).into()),
+            None => lookup_host((host, 0)).await.ok()?.map(|found| found.ip()).find(IpAddr::is_ipv4),
+        }
+    }
+}
+
+/// Everything that is needed to open a connection to one node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Endpoint<'a> {
+    pub(crate) node: usize,
+    pub(crate) address: SocketAddr,
+    pub(crate) nodes: &'a Nodes,
+    pub(crate) login: &'a str,
+    pub(crate) tls: Option<&'a Tls>,
+    pub(crate) sentinel: Option<&'a Sentinel>,
+}
+
+impl Endpoint<'_> {
+    /// Connects without TLS, for protocols that negotiate it themselves.
+    pub(crate) async fn connect_plain(&self) -> io::Result<Stream> {
+        let stream = TcpStream::connect(self.address).await?;
+        stream.set_nodelay(true)?;
+        Ok(BufReader::new(Box::new(stream)))
+    }
+
+    /// Connects, with TLS if the scenario asks for it.
+    pub(crate) async fn connect(&self) -> io::Result<Stream> {
+        self.secure(self.connect_plain().await?).await
+    }
+
+    /// Performs the TLS handshake on an open connection, if the scenario asks for TLS.
+    pub(crate) async fn secure(&self, stream: Stream) -> io::Result<Stream> {
+        match self.tls {
+            Some(tls) => tls.handshake(self.nodes.index(self.address.ip()), stream.into_inner()).await,
+            None => Ok(stream),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! The HTTP/1.1 client, which sends the request that the scenario declares for each operation.
+
+mod request;
+mod response;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::time::Duration;
+
+use duress_core::history::Value;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Bytes;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{HOST, HeaderValue, LOCATION};
+use hyper::http::response::Parts;
+use hyper::{StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+pub(crate) use self::request::Request;
+use crate::call::Call;
+use crate::endpoint::Endpoint;
+use crate::failure::{Failure, Redirect, with_causes};
+use crate::net::MAX_REPLY;
+use crate::sessions::Session;
+
+/// The time limit of the TCP handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A keep-alive connection.
+pub(crate) struct Http {
+    sender: SendRequest<Full<Bytes>>,
+    /// The task that drives the connection.
+    task: JoinHandle<()>,
+    host: HeaderValue,
+}
+
+impl Drop for Http {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Session for Http {
+    type Template = Request;
+
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Http> {
+        let stream = endpoint.secure(timeout(CONNECT_TIMEOUT, endpoint.connect_plain()).await??).await?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        // The request in progress reports any error of the connection.
+        let task = tokio::spawn(async move { drop(connection.await) });
+        let host = HeaderValue::from_str(&endpoint.address.to_string()).map_err(io::Error::other)?;
+        Ok(Http { sender, task, host })
+    }
+
+    async fn run(&mut self, call: &mut Call<'_, Request>) -> Result<Value, Failure> {
+        let (op, template) = (call.op, call.template(call.op)?);
+        let mut request = template.build(op).map_err(Failure::unsendable)?;
+        if let Some(path) = call.redirect.as_ref().and_then(|redirect| redirect.path.as_ref()) {
+            *request.uri_mut() = path.parse().map_err(Failure::unsendable)?;
+        }
+        request.headers_mut().entry(HOST).or_insert_with(|| self.host.clone());
+        if call.transcript.is_some() {
+            let (body, _) = template.render_body(op).unwrap_or_default();
+            call.log_request(format_args!("{} {} {body}", request.method(), request.uri()));
+        }
+        let (head, body) = self.exchange(request, &mut call.may_take_effect).await?;
+        let (status, body) = (head.status.as_u16(), String::from_utf8_lossy(&body));
+        call.log_reply(format_args!("{status} {body}"));
+        match redirect(&head, op.f.reads()).filter(|_| !template.rules.fails.contains(&status)) {
+            Some(redirect) => {
+                let message = format!("status-{status}: redirect to {}", redirect.host);
+                Err(Failure { redirect: Some(Box::new(redirect)), ..Failure::definite(message) })
+            }
+            None => template.rules.interpret(op, call.shape(op), status, &body),
+        }
+    }
+
+    fn is_closed(&mut self) -> bool {
+        self.sender.is_closed()
+    }
+}
+
+impl Http {
+    async fn exchange(
+        &mut self,
+        request: hyper::Request<Full<Bytes>>,
+        sent: &mut bool,
+    ) -> Result<(Parts, Bytes), Failure> {
+        let lost = |error: &dyn std::error::Error| {
+            Failure::indeterminate(format_args!("connection-lost: {}", with_causes(error))).closing()
+        };
+        self.sender.ready().await.map_err(|e| lost(&e))?;
+        *sent = true;
+        let response = self.sender.try_send_request(request).await.map_err(|mut error| {
+            // hyper returns the request only if it has not written any of it.
+            Failure { definite: error.take_message().is_some(), ..lost(&error.into_error()) }
+        })?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, MAX_REPLY).collect().await.map_err(|e| lost(&*e))?;
+        Ok((head, body.to_bytes()))
+    }
+}
+
+/// The redirect in a response, if it is safe to follow. Only 307 and 308 promise that a change was not executed.
+fn redirect(head: &Parts, read_only: bool) -> Option<Redirect> {
+    match head.status {
+        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => {}
+        StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND if read_only => {}
+        _ => return None,
+    }
+    let location: Uri = head.headers.get(LOCATION)?.to_str().ok()?.parse().ok()?;
+    let default_port = location.scheme_str().map(|scheme| if scheme == "https" { 443 } else { 80 });
+    Some(Redirect {
+        host: location.host().unwrap_or_default().into(),
+        port: location.port_u16().or(default_port),
+        asking: false,
+        path: Some(location.path_and_query()?.to_string()),
+    })
+}

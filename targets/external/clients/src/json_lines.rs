@@ -1,0 +1,312 @@
+//! Programs of the user's that are asked by JSON lines; `docs/clients.md` has the protocol.
+//!
+//! One process speaks with one node and carries out one operation at a time. It is kept for the next
+//! operation, unless it didn't answer as it should: then it is killed, so that no answer can be taken for
+//! another's.
+
+use std::os::fd::{AsFd, OwnedFd};
+use std::process::Stdio;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use duress_core::history::{Function, Host, Op, Outcome, Value};
+use duress_target_api::{Asker, NodeId};
+use serde::{Deserialize, Deserializer, Serialize};
+use smol_str::{SmolStr, format_smolstr};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::answer::Answer;
+use crate::plan;
+use crate::values::boolean;
+
+/// What a program's first answer may take in addition: it has to start.
+const START: Duration = Duration::from_secs(3);
+/// And what it may take if the program has not even read the question by then. Were it killed, the next one would
+/// be no faster.
+const SLOW_START: Duration = Duration::from_secs(30);
+/// No answer may be longer, in bytes.
+const LONGEST: u64 = 16 << 20;
+
+/// What is asked, as one line.
+#[derive(Serialize)]
+struct Question<'a> {
+    #[serde(flatten)]
+    op: &'a Op,
+    process: u64,
+}
+
+/// What is answered, as one line.
+#[derive(Deserialize)]
+struct Line {
+    #[serde(rename = "type")]
+    outcome: Outcome,
+    #[serde(default, deserialize_with = "given")]
+    value: Option<Value>,
+    #[serde(default)]
+    error: Option<SmolStr>,
+    #[serde(default)]
+    node: Option<SmolStr>,
+    #[serde(default)]
+    term: Option<u64>,
+}
+
+/// A field that is there, though it be null.
+fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
+}
+
+/// The programs of one client host.
+#[derive(Debug)]
+pub(crate) struct Programs {
+    nodes: Vec<Node>,
+    names: Vec<Host>,
+    timeout: Duration,
+}
+
+/// Those that speak with one node.
+#[derive(Debug)]
+struct Node {
+    command: Vec<String>,
+    environment: Vec<(String, String)>,
+    idle: Mutex<Vec<Talk>>,
+}
+
+#[derive(Debug)]
+struct Talk {
+    child: Child,
+    asks: ChildStdin,
+    answers: BufReader<ChildStdout>,
+}
+
+impl Programs {
+    /// For each node a command and what is added to its environment; none is started yet.
+    pub(crate) fn new(programs: Vec<plan::Command>, names: Vec<Host>, timeout: Duration) -> Programs {
+        let node = |(command, environment)| Node { command, environment, idle: Mutex::default() };
+        Programs { nodes: programs.into_iter().map(node).collect(), names, timeout }
+    }
+
+    pub(crate) async fn ask(&self, who: Asker, op: &Op, node: usize) -> Answer {
+        let Some(node) = self.nodes.get(node) else { return Answer::failed("no-such-node") };
+        let idle = node.idle().pop();
+        let (new, began) = (idle.is_none(), Instant::now());
+        let mut talk = match idle.map_or_else(|| node.start(), Ok) {
+            Ok(talk) => talk,
+            Err(e) => {
+                eprintln!("can't start the client {:?}: {e}", node.command);
+                return Answer::failed(format_smolstr!("client-not-started: {e}"));
+            }
+        };
+        // An operation is numbers, texts and lists of them, which JSON has.
+        let Ok(mut line) = serde_json::to_vec(&Question { op, process: who.client }) else {
+            return Answer::failed("not-json");
+        };
+        line.push(b'\n');
+        let input = new.then(|| talk.asks.as_fd().try_clone_to_owned().ok());
+        let overdue = async {
+            if let Some(input) = input {
+                started(input, START, SLOW_START).await;
+            }
+            sleep(self.timeout).await;
+        };
+        let exchanged = tokio::select! {
+            biased;
+            exchanged = talk.exchange(&line) => exchanged,
+            () = overdue => {
+                eprintln!("no answer to {op} within {} ms; the client is killed", began.elapsed().as_millis());
+                return Answer::unknown("client-silent");
+            }
+        };
+        let answer = match exchanged {
+            Err(e) => {
+                let status = timeout(Duration::from_millis(200), talk.child.wait()).await;
+                let how =
+                    status.map_or(e.to_string(), |status| status.map_or_else(|e| e.to_string(), |s| s.to_string()));
+                eprintln!("the client ended ({how}) instead of answering {op}");
+                return Answer::unknown("client-died");
+            }
+            Ok(answer) => answer,
+        };
+        match self.read(op, &answer) {
+            Ok(answer) => {
+                node.idle().push(talk);
+                answer
+            }
+            Err(why) => {
+                let shown: String = String::from_utf8_lossy(&answer).trim_end().chars().take(200).collect();
+                eprintln!("not understood: {why}: {shown:?}; the client is killed");
+                Answer::unknown("client-nonsense")
+            }
+        }
+    }
+
+    fn read(&self, op: &Op, line: &[u8]) -> Result<Answer, String> {
+        let Line { outcome, value, error, node, term } = serde_json::from_slice(line).map_err(|e| e.to_string())?;
+        let by = match node {
+            Some(name) => {
+                let place = self.names.iter().position(|known| *known == name);
+                Some(NodeId(place.ok_or_else(|| format!("there is no node {name:?}"))? as u16))
+            }
+            None => None,
+        };
+        let answer = match (outcome, value) {
+            // A value that was forgotten must not be taken for none.
+            (Outcome::Ok, None) if !op.only_changes() && op.name() != "remove" => {
+                return Err(format!("`value` is missing: what did {op} return?"));
+            }
+            (Outcome::Ok, value) => Answer::ok(result(op, value.unwrap_or_default())),
+            (Outcome::Fail, _) => Answer::failed(error.unwrap_or("refused".into())),
+            (Outcome::Info, _) => Answer::unknown(error.unwrap_or("unknown".into())),
+        };
+        Ok(answer.by(by, term))
+    }
+}
+
+/// The part of a reply's `value` that is the operation's result.
+///
+/// Programs often pass on what the server replied to a change, such as `OK` or a version. Checkers would take that for
+/// the value that was written.
+fn result(op: &Op, value: Value) -> Value {
+    match (&op.f, value) {
+        (Function::Write | Function::Put, _) => Value::Nil,
+        (Function::Txn, steps @ Value::Vector(_)) => steps,
+        // Whether a set or a conditional change was changed.
+        (_, changed @ Value::Bool(_)) if op.f != Function::Txn => changed,
+        _ if op.only_changes() || op.name() == "remove" => Value::Nil,
+        (_, value) if op.name() == "contains" => boolean(&value).map_or(value, Value::Bool),
+        (_, value) => value,
+    }
+}
+
+/// Gives a new program its time to start: `least`, and up to `most` while something is unread in the pipe to it.
+async fn started(input: Option<OwnedFd>, least: Duration, most: Duration) {
+    let deadline = Instant::now() + most;
+    sleep(least).await;
+    let Some(input) = input else { return };
+    while Instant::now() < deadline && rustix::io::ioctl_fionread(&input).is_ok_and(|unread| unread > 0) {
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+impl Node {
+    fn idle(&self) -> MutexGuard<'_, Vec<Talk>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn start(&self) -> std::io::Result<Talk> {
+        let [program, args @ ..] = &self.command[..] else { return Err(std::io::ErrorKind::InvalidInput.into()) };
+        let mut command = Command::new(program);
+        // Python keeps what it prints to a pipe for itself for a while, unless told not to.
+        command.args(args).env("PYTHONUNBUFFERED", "1").envs(self.environment.iter().map(|(name, text)| (name, text)));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+        match (child.stdin.take(), child.stdout.take()) {
+            (Some(asks), Some(answers)) => Ok(Talk { child, asks, answers: BufReader::new(answers) }),
+            _ => Err(std::io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+}
+
+impl Talk {
+    async fn exchange(&mut self, line: &[u8]) -> std::io::Result<Vec<u8>> {
+        self.asks.write_all(line).await?;
+        let mut answer = Vec::new();
+        (&mut self.answers).take(LONGEST).read_until(b'\n', &mut answer).await?;
+        if answer.is_empty() { Err(std::io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_target_api::client::Disposition;
+
+    use super::*;
+
+    /// A client in shell, asked for a read and a write.
+    fn asked(script: &str, times: usize) -> Vec<(Disposition, Option<SmolStr>, Value)> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let command = vec!["sh".into(), "-c".into(), script.into()];
+            let programs = Programs::new(vec![(command, Vec::new())], vec!["n1".into()], Duration::from_millis(2_000));
+            let mut answers = Vec::new();
+            for _ in 0..times {
+                let op = Op::on(Function::Read, "x", Value::Nil);
+                let Answer { reply, .. } = programs.ask(Asker { client: 7, sequence: 1 }, &op, 0).await;
+                answers.push((reply.disposition, reply.error, reply.result));
+            }
+            answers
+        })
+    }
+
+    #[test]
+    fn answers_mean_what_they_say_and_everything_else_is_unknown() {
+        use Disposition::{Fail, Ok, Unknown};
+        let answer = |line: &str| -> String { format!("while read -r q; do echo '{line}'; done") };
+        for (script, disposition, error, value) in [
+            (answer(r#"{"type": "ok", "value": 3}"#), Ok, None, Value::Int(3)),
+            (answer(r#"{"type": "ok", "value": null, "node": "n1", "term": 2}"#), Ok, None, Value::Nil),
+            (answer(r#"{"type": "fail", "error": "no-quorum"}"#), Fail, Some("no-quorum"), Value::Nil),
+            (answer(r#"{"type": "info"}"#), Unknown, Some("unknown"), Value::Nil),
+            // A read without its value, a line without its outcome, a node that isn't there, no JSON.
+            (answer(r#"{"type": "ok"}"#), Unknown, Some("client-nonsense"), Value::Nil),
+            (answer(r#"{"value": 3}"#), Unknown, Some("client-nonsense"), Value::Nil),
+            (answer(r#"{"type": "ok", "value": 3, "node": "n9"}"#), Unknown, Some("client-nonsense"), Value::Nil),
+            (answer("connected"), Unknown, Some("client-nonsense"), Value::Nil),
+            ("read -r q; exit 3".into(), Unknown, Some("client-died"), Value::Nil),
+            ("read -r q; exec sleep 100".into(), Unknown, Some("client-silent"), Value::Nil),
+        ] {
+            let times = if error == Some("client-silent") { 1 } else { 2 };
+            for answered in asked(&script, times) {
+                assert_eq!(answered, (disposition, error.map(SmolStr::from), value.clone()), "{script}");
+            }
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let Answer { reply, .. } = runtime.block_on(async {
+            let programs =
+                Programs::new(vec![(vec!["/no/such/program".into()], Vec::new())], vec!["n1".into()], Duration::MAX);
+            programs.ask(Asker { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
+        });
+        assert_eq!(reply.disposition, Disposition::Fail, "what was never sent did not happen");
+    }
+
+    #[test]
+    fn the_value_in_the_reply_to_a_change_is_not_its_result() {
+        let programs = Programs::new(Vec::new(), Vec::new(), Duration::MAX);
+        for (name, line, expected) in [
+            ("write", r#"{"type": "ok", "value": "OK"}"#, Value::Nil),
+            ("write", r#"{"type": "ok", "value": true}"#, Value::Nil),
+            ("cas", r#"{"type": "ok", "value": [7, 8]}"#, Value::Nil),
+            ("append", r#"{"type": "ok", "value": 4}"#, Value::Nil),
+            ("add", r#"{"type": "ok", "value": false}"#, false.into()),
+            ("remove", r#"{"type": "ok"}"#, Value::Nil),
+            ("contains", r#"{"type": "ok", "value": 1}"#, true.into()),
+            ("read", r#"{"type": "ok", "value": "OK"}"#, "OK".into()),
+        ] {
+            let op = Op::on(Function::named(name), "k", 1);
+            assert_eq!(programs.read(&op, line.as_bytes()), Ok(Answer::ok(expected)), "{name} {line}");
+        }
+    }
+
+    #[test]
+    fn a_client_that_is_slow_to_start_is_waited_for() {
+        let script = r#"sleep 6; read -r q; echo '{"type": "ok", "value": 3}'"#;
+        assert_eq!(asked(script, 1), [(Disposition::Ok, None, Value::Int(3))]);
+    }
+
+    #[test]
+    fn a_client_that_never_reads_is_not_waited_for_for_ever() {
+        let (_reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, b"a question\n").unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let start = started(Some(writer.into()), Duration::ZERO, Duration::from_millis(100));
+        assert!(runtime.block_on(async { timeout(Duration::from_secs(60), start).await }).is_ok());
+    }
+
+    #[test]
+    fn the_question_is_the_operation_and_a_client_is_kept() {
+        let script = r#"n=0; while read -r q; do n=$((n+1)); case "$q" in
+            '{"f":"read","key":"x","process":7}') echo "{\"type\": \"ok\", \"value\": $n}";; *) exit 1;; esac; done"#;
+        let values: Vec<Value> = asked(script, 3).into_iter().map(|(_, _, value)| value).collect();
+        assert_eq!(values, [Value::Int(1), Value::Int(2), Value::Int(3)]);
+    }
+}

@@ -1,0 +1,56 @@
+//! The clients of an exec target: a user's program, or a built-in client for a common protocol.
+//!
+//! A failure of a client is never a failure of the harness. The operation is recorded as indeterminate, with the
+//! reason, unless it is proven to have had no effect.
+//!
+//! - `options` and `plan` declare and validate `target.client`.
+//! - `json_lines` runs a user's program.
+//! - `sessions` pools the connections of the built-in clients, and `call` is one operation on a connection.
+//! - `template` builds requests, and `values` decodes results.
+//! - [`placeholders`] and [`settings`] expand the texts of a scenario, for clients and nodes alike.
+//!
+//! Each protocol is a cargo feature, and `all` enables every one. A scenario that uses a disabled protocol is refused
+//! during validation. The Redis, NATS and ZooKeeper clients are implemented here, because a library's hidden retries
+//! would falsify histories.
+
+#![cfg_attr(not(feature = "all"), allow(unused, reason = "each protocol uses only a part of the shared code"))]
+
+#[cfg(feature = "amqp")]
+mod amqp;
+mod answer;
+mod call;
+mod config;
+mod endpoint;
+mod failure;
+mod host;
+#[cfg(feature = "http")]
+mod http;
+mod json_lines;
+#[cfg(feature = "mysql")]
+mod mysql;
+#[cfg(feature = "nats")]
+mod nats;
+mod net;
+mod options;
+pub mod placeholders;
+mod plan;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "redis")]
+mod redis;
+mod sessions;
+pub mod settings;
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+mod sql;
+mod template;
+#[cfg(test)]
+mod test_servers;
+mod tls;
+mod values;
+#[cfg(feature = "zookeeper")]
+mod zookeeper;
+
+pub use answer::{Answer, unhurried};
+pub use host::run;
+pub use options::CLIENT;
+pub use plan::{Clients, clients, clients_with_ports};

@@ -1,0 +1,395 @@
+//! NATS with JetStream (<https://docs.nats.io/reference/reference-protocols/nats-protocol>, and `nats_api_reference` beside it).
+//!
+//! A statement is words. `put {key} {value}`, `get {key}` and `cas {key} {from} {to}` use a bucket of the key-value store;
+//! `direct {key}` has any replica answer, which may be behind. `publish STREAM {value}` appends to a stream, and `messages
+//! STREAM` gives all that it has. Buckets and streams are made when there is none, on three servers if there are as many.
+
+use std::hash::{BuildHasher, Hasher};
+use std::io;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use duress_core::history::{Op, Value};
+use serde_json::{Value as Json, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt};
+
+use crate::call::Call;
+use crate::endpoint::Endpoint;
+use crate::failure::Failure;
+use crate::net::{self, MAX_REPLY, Stream};
+use crate::placeholders::{Context, words};
+use crate::sessions::Session;
+use crate::template::{Argument, render, verbatim};
+use crate::values::decode;
+
+/// The errors by which JetStream says that it did nothing. Any other leaves that open.
+const NO_MESSAGE: u64 = 10_037;
+const NO_STREAM: u64 = 10_059;
+const OTHER_SEQUENCE: u64 = 10_071;
+/// It can't keep more than one copy, for it is alone.
+const ALONE: u64 = 10_074;
+/// Statuses: there is nothing; nobody listens.
+const NOTHING: u64 = 404;
+const NOBODY: u64 = 503;
+
+/// The stream of the bucket of all keys.
+const BUCKET: &str = "KV_keys";
+
+/// A connection.
+pub(crate) struct Nats {
+    stream: Stream,
+    /// What answers to this connection begin with.
+    inbox: String,
+    asked: u64,
+}
+
+/// A message, and the status that it has if it has no content.
+#[derive(Debug)]
+struct Message {
+    status: u64,
+    content: Vec<u8>,
+}
+
+/// A reply, or the reason why there is none.
+type Said<T> = Result<T, Error>;
+
+#[derive(Debug, PartialEq)]
+enum Error {
+    /// The status of a message without content.
+    Status(u64),
+    /// An error of the JetStream API, with its description. The number is 0 if the server gave none.
+    Api(u64, String),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Api(OTHER_SEQUENCE, _) => Failure::not_done(),
+            Error::Status(NOBODY) => Failure::definite("no-responders"),
+            Error::Status(status) => Failure::indeterminate(format_args!("error{status}")),
+            Error::Api(number, description) => Failure::indeterminate(format_args!("error{number}: {description}")),
+        }
+    }
+}
+
+/// Who logs in, as `login` says; nobody unless it says anything.
+pub(crate) fn account(login: &str) -> Result<Json, String> {
+    let hello = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
+    let Json::Object(mut hello) = hello else { return Ok(Json::Null) };
+    match login.split_whitespace().collect::<Vec<_>>()[..] {
+        [] => {}
+        [token] => drop(hello.insert("auth_token".into(), token.into())),
+        [user, password] => {
+            hello.insert("user".into(), user.into());
+            hello.insert("pass".into(), password.into());
+        }
+        _ => return Err("write it like `user password`, or a token".into()),
+    }
+    Ok(hello.into())
+}
+
+fn odd() -> io::Error {
+    io::Error::other("this is not NATS")
+}
+
+fn text_value(bytes: &[u8]) -> Value {
+    String::from_utf8_lossy(bytes).as_ref().into()
+}
+
+impl Nats {
+    /// Asks something; the answer is the next message.
+    async fn send(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<()> {
+        self.asked += 1;
+        let reply = format!("{}.{}", self.inbox, self.asked);
+        let mut text = match headers {
+            "" => format!("PUB {subject} {reply} {}\r\n", content.len()),
+            _ => format!("HPUB {subject} {reply} {} {}\r\n{headers}", headers.len(), headers.len() + content.len()),
+        }
+        .into_bytes();
+        text.extend_from_slice(content);
+        text.extend_from_slice(b"\r\n");
+        net::send(&mut self.stream, &text).await
+    }
+
+    /// The next line of the protocol. After `-ERR` the server closes the connection.
+    async fn line(&mut self) -> io::Result<String> {
+        let mut line = String::new();
+        (&mut self.stream).take(MAX_REPLY as u64).read_line(&mut line).await?;
+        match line.ends_with('\n') {
+            true if line.starts_with("-ERR") => Err(io::Error::other(line.trim().to_owned())),
+            true => Ok(line),
+            false => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// The next message for the last question, or on `subject`.
+    async fn hear(&mut self, subject: &str) -> io::Result<Message> {
+        let mine = format!("{}.{}", self.inbox, self.asked);
+        loop {
+            let line = self.line().await?;
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let number = |word: Option<&&str>| word.and_then(|word| word.parse().ok()).filter(|n| *n <= MAX_REPLY);
+            match words[..] {
+                ["MSG" | "HMSG", to, ..] => {
+                    let length = number(words.last()).ok_or_else(odd)?;
+                    let head = match words[0] {
+                        "HMSG" => number(words.get(words.len().saturating_sub(2))).ok_or_else(odd)?,
+                        _ => 0,
+                    };
+                    let mut content = vec![0; length + 2];
+                    self.stream.read_exact(&mut content).await?;
+                    content.truncate(length);
+                    if to != mine && to != subject {
+                        // Late.
+                        continue;
+                    }
+                    let content_of = content.split_off(head.min(length));
+                    // `NATS/1.0 503`, and perhaps what that means.
+                    let head = String::from_utf8_lossy(&content);
+                    let status = head.lines().next().and_then(|first| first.split(' ').nth(1)?.parse().ok());
+                    return Ok(Message { status: status.unwrap_or(0), content: content_of });
+                }
+                ["PING"] => net::send(&mut self.stream, b"PONG\r\n").await?,
+                _ => {}
+            }
+        }
+    }
+
+    /// Asks JetStream, which answers in JSON, or says by a status that nobody is there to.
+    async fn ask(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<Said<Json>> {
+        self.send(subject, headers, content).await?;
+        let Message { status, content } = self.hear("").await?;
+        if status > 0 {
+            return Ok(Err(Error::Status(status)));
+        }
+        let answer: Json = serde_json::from_slice(&content).map_err(|_| odd())?;
+        match answer.get("error") {
+            Some(error) => {
+                let description = error["description"].as_str().unwrap_or_default();
+                Ok(Err(Error::Api(error["err_code"].as_u64().unwrap_or(0), description.into())))
+            }
+            None => Ok(Ok(answer)),
+        }
+    }
+
+    async fn api(&mut self, what: &str, content: &Json) -> io::Result<Said<Json>> {
+        self.ask(&format!("$JS.API.{what}"), "", content.to_string().as_bytes()).await
+    }
+
+    /// Makes a stream, if there is none.
+    async fn make(&mut self, stream: &str) -> io::Result<Said<Json>> {
+        let mut config = json!({
+            "name": stream, "subjects": [stream], "storage": "file", "num_replicas": 3, "allow_direct": true,
+        });
+        if stream == BUCKET {
+            config["subjects"] = json!(["$KV.keys.>"]);
+            config["max_msgs_per_subject"] = json!(1);
+        }
+        let made = self.api(&format!("STREAM.CREATE.{stream}"), &config).await?;
+        if !matches!(made, Err(Error::Api(ALONE, _))) {
+            return Ok(made);
+        }
+        config["num_replicas"] = json!(1);
+        self.api(&format!("STREAM.CREATE.{stream}"), &config).await
+    }
+
+    /// Stores a message. Where nobody listens there may be no stream yet.
+    async fn store(&mut self, stream: &str, subject: &str, headers: &str, content: &str) -> io::Result<Said<Json>> {
+        let stored = self.ask(subject, headers, content.as_bytes()).await?;
+        if stored != Err(Error::Status(NOBODY)) {
+            return Ok(stored);
+        }
+        match self.make(stream).await? {
+            // The message has not been stored.
+            Err(_) => Ok(stored),
+            Ok(_) => self.ask(subject, headers, content.as_bytes()).await,
+        }
+    }
+
+    /// A key's value, and the number of the message that it is from; zero if there is none.
+    async fn get(&mut self, key: &str) -> io::Result<Said<(Value, u64)>> {
+        let last = json!({ "last_by_subj": format!("$KV.keys.{key}") });
+        Ok(match self.api(&format!("STREAM.MSG.GET.{BUCKET}"), &last).await? {
+            Ok(found) => {
+                let text = |path: &str| found.pointer(path).and_then(Json::as_str).unwrap_or_default();
+                let value = STANDARD.decode(text("/message/data")).map_err(|_| odd())?;
+                let number = found.pointer("/message/seq").and_then(Json::as_u64).ok_or_else(odd)?;
+                Ok((text_value(&value), number))
+            }
+            Err(Error::Api(NO_MESSAGE | NO_STREAM, _)) => Ok((Value::Nil, 0)),
+            Err(error) => Err(error),
+        })
+    }
+
+    /// All messages of a stream. Those that it says it has must come, for what is missing would be taken for lost.
+    async fn messages(&mut self, stream: &str) -> io::Result<Said<Value>> {
+        let config = json!({"stream_name": stream, "config": {"ack_policy": "none", "deliver_policy": "all"}});
+        let consumer = match self.api(&format!("CONSUMER.CREATE.{stream}"), &config).await? {
+            Err(Error::Api(NO_STREAM, _)) => return Ok(Ok(Value::Vector(Vec::new()))),
+            Err(error) => return Ok(Err(error)),
+            Ok(consumer) => consumer,
+        };
+        let name = consumer["name"].as_str().ok_or_else(odd)?;
+        let count = consumer["num_pending"].as_u64().ok_or_else(odd)?;
+        let mut all = Vec::new();
+        if count > 0 {
+            let batch = json!({"batch": count, "no_wait": true}).to_string();
+            self.send(&format!("$JS.API.CONSUMER.MSG.NEXT.{stream}.{name}"), "", batch.as_bytes()).await?;
+        }
+        while (all.len() as u64) < count {
+            let message = self.hear(stream).await?;
+            if message.status > 0 {
+                return Ok(Err(Error::Status(message.status)));
+            }
+            all.push(text_value(&message.content));
+        }
+        Ok(Ok(Value::Vector(all)))
+    }
+
+    async fn carry_out(&mut self, words: &[String]) -> io::Result<Said<Value>> {
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        Ok(match words[..] {
+            ["get", key] => self.get(key).await?.map(|(value, _)| value),
+            ["direct", key] => {
+                let last = json!({ "last_by_subj": format!("$KV.keys.{key}") }).to_string();
+                self.send(&format!("$JS.API.DIRECT.GET.{BUCKET}"), "", last.as_bytes()).await?;
+                match self.hear("").await? {
+                    Message { status: NOTHING, .. } => Ok(Value::Nil),
+                    Message { status: 0, content } => Ok(text_value(&content)),
+                    Message { status, .. } => Err(Error::Status(status)),
+                }
+            }
+            ["put", key, value] => self.store(BUCKET, &format!("$KV.keys.{key}"), "", value).await?.map(|_| Value::Nil),
+            ["cas", key, from, to] => match self.get(key).await? {
+                Ok((Value::Text(stored), last)) if decode(&stored) == decode(from) => {
+                    let only = format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {last}\r\n\r\n");
+                    self.store(BUCKET, &format!("$KV.keys.{key}"), &only, to).await?.map(|_| Value::Nil)
+                }
+                Ok(_) => Err(Error::Api(OTHER_SEQUENCE, String::new())),
+                Err(error) => Err(error),
+            },
+            ["publish", stream, value] => self.store(stream, stream, "", value).await?.map(|_| Value::Nil),
+            ["messages", stream] => self.messages(stream).await?,
+            // Only who leads all of them knows.
+            ["streams"] => self.api("STREAM.NAMES", &json!({})).await?.map(|_| Value::Nil),
+            _ => return Err(io::Error::other("no statement")),
+        })
+    }
+}
+
+impl Session for Nats {
+    type Template = String;
+
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Nats> {
+        let hello = account(endpoint.login).map_err(io::Error::other)?;
+        // The inbox must differ from that of every other connection, past or present.
+        let unique = std::hash::RandomState::new().build_hasher().finish();
+        let mut client = Nats { stream: endpoint.connect().await?, inbox: format!("_INBOX.{unique:x}"), asked: 0 };
+        let hello = format!("CONNECT {hello}\r\nSUB {}.* 1\r\nPING\r\n", client.inbox);
+        net::send(&mut client.stream, hello.as_bytes()).await?;
+        // The reply to PING shows that the login was accepted.
+        while !client.line().await?.starts_with("PONG") {}
+        Ok(client)
+    }
+
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let words = match call.is_ping() {
+            true => vec!["streams".to_owned()],
+            false => command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?,
+        };
+        call.log_request(words.join(" "));
+        call.may_take_effect = true;
+        let reply = self.carry_out(&words).await?.map_err(Failure::from);
+        call.log_result(&reply);
+        call.decode(&reply?)
+    }
+}
+
+/// Keeps an argument within one token of a subject. Other bytes become `=XX`, which the keys of a bucket may contain.
+fn subject_token(argument: &Argument, _: Context<'_>) -> Result<String, String> {
+    let escaped = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("={byte:02X}"),
+    };
+    Ok(argument.text.bytes().map(escaped).collect())
+}
+
+/// The words of a command for `op`.
+pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
+    let word = |(index, word): (usize, &String)| render(word, op, if index == 1 { &subject_token } else { &verbatim });
+    let words: Vec<String> = words(template)?.iter().enumerate().map(word).collect::<Result<_, _>>()?;
+    let verbs: Vec<&str> = words.iter().map(String::as_str).collect();
+    let name = |name: &str| !name.is_empty() && !name.contains([' ', '*', '>', '.', '\r', '\n', '\t']);
+    match verbs[..] {
+        ["get" | "direct", key] | ["put", key, _] | ["cas", key, _, _] if name(key) => Ok(words),
+        ["publish", stream, _] | ["messages", stream] if name(stream) => Ok(words),
+        _ => Err("it is none of `get {key}`, `direct {key}`, `put {key} {value}`, `cas {key} {from} {to}`, \
+                  `publish STREAM {value}` and `messages STREAM`"
+            .into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+    use std::time::Duration;
+
+    use duress_core::history::Function;
+
+    use super::*;
+    use crate::test_servers::{Client, Server, block_on};
+
+    #[duress_testkit::requires("nats-server")]
+    #[test]
+    fn a_real_server_answers() {
+        let folder = tempfile::tempdir().unwrap();
+        let server = Server::start(|port| {
+            let mut command = Command::new("nats-server");
+            command.args(["-a", "127.0.0.1", "-p", &port.to_string(), "-js", "-sd"]).arg(folder.path());
+            command
+        });
+        let statements = [
+            ("read", "get {key}"),
+            ("get", "direct {key}"),
+            ("write", "put {key} {value}"),
+            ("cas", "cas {key} {from} {to}"),
+            ("add", "publish all {value}"),
+            ("poll", "messages all"),
+        ];
+        block_on(async {
+            let mut one = server.open::<Nats>("").await.unwrap();
+            // It has ears before it has opened its store.
+            while one.api("STREAM.NAMES", &json!({})).await.unwrap().is_err() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            // Whatever the server refuses without doing anything.
+            assert_eq!(one.ask("nowhere", "", b"1").await.unwrap(), Err(Error::Status(NOBODY)));
+            assert!(matches!(one.api("STREAM.INFO.nothing", &json!({})).await, Ok(Err(Error::Api(NO_STREAM, _)))));
+            one.make(BUCKET).await.unwrap().unwrap();
+            let expected = "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 7\r\n\r\n";
+            assert!(matches!(one.ask("$KV.keys.x", expected, b"1").await, Ok(Err(Error::Api(OTHER_SEQUENCE, _)))));
+            let client = Client::<Nats>::new(&server, "", "register", &statements);
+            client.check_register().await;
+            for (op, expected) in [
+                ("write y 5", "ok"),
+                ("get y", "ok 5"),
+                ("get z", "ok"),
+                ("poll", "ok []"),
+                ("add - 7", "ok"),
+                ("add - 8", "ok"),
+                ("poll", "ok [7,8]"),
+            ] {
+                client.check(op, expected).await;
+            }
+        });
+    }
+
+    #[test]
+    fn statements_are_understood_or_refused() {
+        let op = Op::on(Function::Write, "k", 1);
+        assert_eq!(command("put {key} {value}", &op).unwrap(), ["put", "k", "1"]);
+        for wrong in ["get", "put {key}", "delete {key}", "get a.b", "messages *"] {
+            assert!(command(wrong, &op).unwrap_err().contains("none of"), "{wrong}");
+        }
+    }
+}

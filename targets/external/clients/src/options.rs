@@ -1,0 +1,95 @@
+//! The options under `target.client`.
+
+use duress_core::plugin::Opt;
+
+const REQUEST: &[Opt] = &[
+    Opt::phrase(
+        "request",
+        "The method and path, as in `PUT /kv/{key}`. The placeholders are `{key}`, `{value}`, and for a compare-and-set `{from}` and `{to}`; `{key:base64}` and `{value:json}` choose a format.",
+    ),
+    Opt::phrase("body", "The body, with the same placeholders. Values are escaped for JSON, forms and XML."),
+    Opt::pairs("headers", "The headers, with the same placeholders."),
+    Opt::phrase(
+        "value",
+        "The location of the result in a JSON response, as in `/node/value`, or `body` for the whole response.",
+    ),
+    Opt::choice("as", &[("text", "verbatim"), ("base64", "in Base64")], "The encoding of the result."),
+    Opt::words(
+        "absent",
+        "The statuses that mean that there is no value, and `missing` if nothing at `value` means that too. The default is 404.",
+    ),
+    Opt::words(
+        "fails",
+        "The statuses that prove that the operation had no effect. Any other status outside 200 to 299 is indeterminate.",
+    ),
+    Opt::phrase(
+        "done",
+        "The location of a flag that says whether the operation was applied: a JSON pointer, or `body` for the whole response.",
+    ),
+];
+
+const TLS: &[Opt] = &[
+    Opt::phrase("ca", "A PEM file with the certificates that sign the servers' certificates."),
+    Opt::flag("verify", true, "Whether the servers' certificates are verified, which requires `ca`."),
+    Opt::phrase(
+        "name",
+        "The name that a server's certificate must have, as in `{name}.test`. By default any name is accepted.",
+    ),
+    Opt::phrase("cert", "A PEM file with the client's certificate chain."),
+    Opt::phrase("key", "A PEM file with the client's private key."),
+];
+
+const SENTINEL: &[Opt] = &[
+    Opt::phrase("master", "The name under which the sentinels monitor the master."),
+    Opt::words("on", "The nodes or groups that run a sentinel. The default is the nodes that serve clients."),
+    Opt::integer("port", 1..=65_535, 26_379, "The port of the sentinels."),
+    Opt::phrase("login", "A command that authenticates to a sentinel, as in `AUTH secret`."),
+];
+
+/// The options under `target.client`.
+pub const CLIENT: &[Opt] = &[
+    Opt::words("command", "Your own client program, which speaks JSON lines; see `docs/clients.md`."),
+    Opt::pairs("environment", "Additional environment variables of that program."),
+    Opt::groups("http", REQUEST, "The HTTP request for each operation, by its name: `read`, `write`, …"),
+    Opt::pairs("redis", "The command for each operation, for Redis and compatible servers: `read: GET {key}`."),
+    Opt::pairs(
+        "postgres",
+        "The SQL for each operation, for PostgreSQL and compatible servers. A transaction runs `begin`, then `read`, `write` or `append` for each step, then `commit`.",
+    ),
+    Opt::pairs("mysql", "The SQL for each operation, for MySQL, MariaDB and compatible servers."),
+    Opt::pairs(
+        "zookeeper",
+        "The ZooKeeper command for each operation: `read: sync get /{key}`, `write: set /{key} {value}`, `cas: cas /{key} {from} {to}`.",
+    ),
+    Opt::pairs(
+        "amqp",
+        "The RabbitMQ command for each operation: `enqueue: publish {key} quorum`, `dequeue: get {key} quorum`.",
+    ),
+    Opt::pairs(
+        "nats",
+        "The NATS JetStream command for each operation: `read: get {key}`, `write: put {key} {value}`, `cas: cas {key} {from} {to}`; `add: publish all {value}`, `read: messages all`.",
+    ),
+    Opt::phrase(
+        "login",
+        "The credentials: `user=me password=secret dbname=test` for PostgreSQL and MySQL, `guest guest` for RabbitMQ and NATS, a command such as `AUTH secret` for Redis.",
+    ),
+    Opt::group("tls", TLS, "Connect with TLS, for HTTP, PostgreSQL, MySQL and Redis."),
+    Opt::group("sentinel", SENTINEL, "Find the Redis master through Sentinel."),
+    Opt::integer("port", 1..=65_535, 1, "The port to which clients connect, if it is not the target's `port`.").unset(),
+    Opt::flag("cas", false, "Whether your client program supports `cas`, compare-and-set."),
+    Opt::flag(
+        "self_test",
+        true,
+        "Whether a write, a read and two compare-and-sets are tried before a register workload, to catch a client that misreads replies.",
+    ),
+    Opt::millis("timeout", 10..=600_000, 2_000, "The time after which an operation without a reply is indeterminate."),
+    Opt::choice(
+        "probe",
+        &[
+            ("write", "by a `write` to a key that begins with `probe-`"),
+            ("read", "by a `read` of such a key"),
+            ("connect", "by a connection to `port`, which proves little"),
+        ],
+        "How a node is probed to see whether it serves, before the workload and after all faults are healed.",
+    ),
+];

@@ -1,0 +1,203 @@
+//! Placeholders in texts: `{name}` is replaced, and what is no placeholder stands as it is.
+//!
+//! A placeholder begins with a small letter right after its brace, so JSON needs no escapes. `{{name}}`
+//! is the text `{name}`.
+
+use std::net::Ipv4Addr;
+
+use duress_core::history::Host;
+
+/// Replaces every placeholder by what `hole` makes of it.
+pub(crate) fn fill(text: &str, hole: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
+    fill_in_context(text, &mut |name, _| hole(name))
+}
+
+/// The text on both sides of a placeholder, which decides how its value is escaped.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context<'a> {
+    /// The output so far, with earlier placeholders replaced.
+    pub(crate) before: &'a str,
+    /// The rest of the template.
+    pub(crate) after: &'a str,
+}
+
+/// Like [`fill`], but `hole` also receives the text around each placeholder.
+pub(crate) fn fill_in_context(
+    text: &str,
+    hole: &mut dyn FnMut(&str, Context<'_>) -> Result<String, String>,
+) -> Result<String, String> {
+    let mut filled = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(at) = rest.find('{') {
+        filled.push_str(&rest[..at]);
+        rest = &rest[at..];
+        let escaped = rest[1..].starts_with('{');
+        if !rest[1 + usize::from(escaped)..].starts_with(|c: char| c.is_ascii_lowercase()) {
+            filled.push('{');
+            rest = &rest[1..];
+            continue;
+        }
+        let Some(end) = closing(rest) else {
+            let shown: String = rest.chars().take(30).collect();
+            return Err(format!("`{shown}` has no closing brace"));
+        };
+        let inner = &rest[1..end];
+        match escaped {
+            true => filled.push_str(inner),
+            false => {
+                let replacement = hole(inner, Context { before: &filled, after: &rest[end + 1..] })?;
+                filled.push_str(&replacement);
+            }
+        }
+        rest = &rest[end + 1..];
+    }
+    filled.push_str(rest);
+    Ok(filled)
+}
+
+/// Where the brace closes that a text begins with.
+fn closing(text: &str) -> Option<usize> {
+    let mut depth = 0usize;
+    for (at, byte) in text.bytes().enumerate() {
+        match byte {
+            b'{' => depth += 1,
+            b'}' if depth == 1 => return Some(at),
+            b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The words of a command. Quotes keep words together, as they do in `redis-cli`.
+pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
+    let (mut words, mut rest) = (Vec::new(), statement.trim_start());
+    while let Some(first) = rest.chars().next() {
+        let (word, after) = match first {
+            '"' | '\'' => rest[1..].split_once(first).ok_or_else(|| format!("{rest:?} has no closing quote"))?,
+            _ => rest.split_once(char::is_whitespace).unwrap_or((rest, "")),
+        };
+        words.push(word.to_owned());
+        rest = after.trim_start();
+    }
+    if words.is_empty() { Err("it is empty".into()) } else { Ok(words) }
+}
+
+/// What placeholders about nodes mean for one of them.
+#[derive(Clone, Copy, Debug)]
+pub struct Around<'a> {
+    /// The names and addresses of all nodes.
+    pub nodes: &'a [(Host, Ipv4Addr)],
+    /// The index of the node that the text is about.
+    pub node: usize,
+    /// Where the scenario is.
+    pub here: &'a str,
+    /// The value of `{port}`.
+    pub port: Option<u16>,
+    /// Where the node's data and its files are; nowhere for a client.
+    pub own: Option<(&'a str, &'a str)>,
+}
+
+/// The placeholders that are no node's or group's name.
+pub const NAMES: &[&str] = &["name", "index", "address", "port", "nodes", "others", "here", "data", "files"];
+
+/// The placeholders, for messages.
+const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}, {here}, a group's name; for a node also {data} and {files}";
+
+impl Around<'_> {
+    /// A text with its placeholders filled in.
+    pub fn fill(&self, text: &str) -> Result<String, String> {
+        fill(text, &mut |hole| self.hole(hole))
+    }
+
+    fn hole(&self, hole: &str) -> Result<String, String> {
+        let (name, address) = &self.nodes[self.node];
+        Ok(match (hole, self.own) {
+            ("name", _) => name.to_string(),
+            ("index", _) => name[group(name).len()..].into(),
+            ("address", _) => address.to_string(),
+            ("port", _) => self.port.ok_or("`{port}` needs the option `port`")?.to_string(),
+            ("here", _) => self.here.into(),
+            ("data", Some((data, _))) => data.into(),
+            ("files", Some((_, files))) => files.into(),
+            (other, _) => {
+                if let Some((_, address)) = self.nodes.iter().find(|(name, _)| name == other) {
+                    return Ok(address.to_string());
+                }
+                return self.several(other).unwrap_or_else(|| {
+                    Err(format!(
+                        "there is no placeholder `{{{other}}}` here; there are {KNOWN}. `{{{{…}}}}` stands for itself"
+                    ))
+                });
+            }
+        })
+    }
+
+    /// `{nodes}`, `{others}`, or the name of a group: addresses with commas between them; `{nodes:TEXT}`: that text
+    /// for each; `{nodes/ /TEXT}`: with something else between them.
+    fn several(&self, hole: &str) -> Option<Result<String, String>> {
+        let (who, rest) = hole.split_at(hole.find([':', '/']).unwrap_or(hole.len()));
+        let own = group(&self.nodes[self.node].0);
+        let of = match who {
+            "nodes" => SERVING,
+            "others" => own,
+            name => name,
+        };
+        let (between, text) = match rest.chars().next() {
+            None => (",", "{address}"),
+            Some(':') => (",", &rest[1..]),
+            Some(_) => rest[1..].split_once('/')?,
+        };
+        let nodes: Vec<usize> = (0..self.nodes.len())
+            .filter(|node| group(&self.nodes[*node].0) == of && (who != "others" || *node != self.node))
+            .collect();
+        if nodes.is_empty() && who != "others" {
+            return None;
+        }
+        let each: Result<Vec<String>, String> =
+            nodes.into_iter().map(|node| Around { node, ..*self }.fill(text)).collect();
+        Some(each.map(|each| each.join(between)))
+    }
+}
+
+/// What the names of those nodes begin with that clients ask.
+pub const SERVING: &str = "n";
+
+/// What a node's name begins with: the group that it is in.
+pub fn group(name: &str) -> &str {
+    name.trim_end_matches(|c: char| c.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filled(text: &str) -> Result<String, String> {
+        let names = ["n1", "n2", "n3", "proxy1", "proxy2"];
+        let nodes: Vec<_> = (1..).zip(names).map(|(n, name)| (name.into(), Ipv4Addr::new(10, 0, 0, n))).collect();
+        Around { nodes: &nodes, node: 1, here: "/x", port: Some(80), own: Some(("/d", "/f")) }.fill(text)
+    }
+
+    #[test]
+    fn placeholders_are_filled_in_and_nothing_else_is() {
+        for (text, wanted) in [
+            ("plain", "plain"),
+            ("{name}-{index} {address}:{port} {data} {files} {here}/s", "n2-2 10.0.0.2:80 /d /f /x/s"),
+            ("{n3}:1", "10.0.0.3:1"),
+            ("{others}", "10.0.0.1,10.0.0.3"),
+            ("{nodes} {proxy/;/{name}}", "10.0.0.1,10.0.0.2,10.0.0.3 proxy1;proxy2"),
+            (
+                "{nodes:{name}=http://{address}:{port}}",
+                "n1=http://10.0.0.1:80,n2=http://10.0.0.2:80,n3=http://10.0.0.3:80",
+            ),
+            ("{nodes/ /{address}}", "10.0.0.1 10.0.0.2 10.0.0.3"),
+            (r#"{"a": {"b": "{name}"}}"#, r#"{"a": {"b": "n2"}}"#),
+            ("{ } {} {{name}} {1}", "{ } {} {name} {1}"),
+        ] {
+            assert_eq!(filled(text).as_deref(), Ok(wanted), "{text}");
+        }
+        for (text, part) in [("{nmae}", "no placeholder `{nmae}`"), ("{name", "no closing brace"), ("{n4}", "{n4}")] {
+            assert!(filled(text).unwrap_err().contains(part), "{text}");
+        }
+    }
+}

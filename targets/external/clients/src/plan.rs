@@ -1,0 +1,395 @@
+//! Validates `target.client` and turns it into the configuration of a client host.
+
+use std::borrow::Cow;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_core::history::{Function, Host, Op};
+use duress_core::plugin::{Opts, Problem};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+#[cfg(feature = "amqp")]
+use crate::amqp;
+use crate::call::Templates;
+use crate::config::{Config, Sentinel, TlsOptions};
+#[cfg(feature = "http")]
+use crate::http::Request;
+#[cfg(feature = "mysql")]
+use crate::mysql;
+#[cfg(feature = "nats")]
+use crate::nats;
+use crate::placeholders::{self, Around, SERVING, group};
+#[cfg(feature = "postgres")]
+use crate::postgres;
+#[cfg(feature = "redis")]
+use crate::redis;
+use crate::settings::{Filled, at, needed, pairs, port, words};
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+use crate::sql;
+use crate::template::sample;
+use crate::tls::Tls;
+#[cfg(feature = "zookeeper")]
+use crate::zookeeper;
+
+/// The operations that workloads invoke on a client.
+const OPERATIONS: &[&str] = &[
+    "read",
+    "write",
+    "cas",
+    "add",
+    "remove",
+    "contains",
+    "get",
+    "put",
+    "append",
+    "enqueue",
+    "dequeue",
+    "drain",
+    "acquire",
+    "renew",
+    "release",
+    "txn",
+    "transfer",
+    "generate",
+    "increment",
+    "decrement",
+    "assign",
+    "send",
+    "poll",
+    "list",
+    "echo",
+    "propose",
+];
+
+/// The templates that delimit a transaction.
+const TRANSACTION_CONTROL: &[&str] = &["begin", "commit", "rollback"];
+
+/// The options of `client` that only some kinds of client use, with those kinds.
+const APPLIES_TO: &[(&str, &[&str])] = &[
+    ("environment", &["command"]),
+    ("login", &["redis", "postgres", "mysql", "amqp", "nats"]),
+    ("tls", &["http", "redis", "postgres", "mysql"]),
+    ("sentinel", &["redis"]),
+];
+
+/// A program's command line, and the variables that are added to its environment.
+pub(crate) type Command = (Vec<String>, Vec<(String, String)>);
+
+/// The kind of client, with its settings.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Asking {
+    /// A user's program, with one command for each node.
+    Programs(Vec<Command>),
+    #[cfg(feature = "http")]
+    Http(Config<Request>),
+    #[cfg(feature = "redis")]
+    Redis(Config<String>),
+    #[cfg(feature = "postgres")]
+    Postgres(Config<String>),
+    #[cfg(feature = "mysql")]
+    Mysql(Config<String>),
+    #[cfg(feature = "nats")]
+    Nats(Config<String>),
+    #[cfg(feature = "zookeeper")]
+    Zookeeper(Config<String>),
+    #[cfg(feature = "amqp")]
+    Amqp(Config<String>),
+}
+
+/// The configuration of a client host.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Clients {
+    pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
+    pub(crate) asking: Asking,
+    /// The timeout of one operation.
+    pub timeout: Duration,
+    /// The port of each node that a probe connects to, if that is all that it does.
+    pub(crate) connect: Option<Vec<u16>>,
+    /// The name of the workload, or empty if it is not known.
+    pub workload: String,
+}
+
+impl Clients {
+    /// The operations that the client supports, and whether it may support others too.
+    pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
+        let declared =
+            |has: &dyn Fn(&str) -> bool| (OPERATIONS.iter().copied().filter(|name| has(name)).collect(), false);
+        let without_transactions =
+            |config: &Config<String>| declared(&|name| name != "txn" && config.templates.get(name).is_some());
+        let with_transactions = |config: &Config<String>| {
+            let has = |name: &str| config.templates.get(name).is_some();
+            declared(&|name| has(name) || (name == "txn" && has("read") && (has("write") || has("append"))))
+        };
+        match &self.asking {
+            #[cfg(feature = "http")]
+            Asking::Http(config) => declared(&|name| config.templates.get(name).is_some()),
+            #[cfg(feature = "zookeeper")]
+            Asking::Zookeeper(config) => without_transactions(config),
+            #[cfg(feature = "amqp")]
+            Asking::Amqp(config) => without_transactions(config),
+            #[cfg(feature = "nats")]
+            Asking::Nats(config) => without_transactions(config),
+            #[cfg(feature = "redis")]
+            Asking::Redis(config) => with_transactions(config),
+            #[cfg(feature = "postgres")]
+            Asking::Postgres(config) => with_transactions(config),
+            #[cfg(feature = "mysql")]
+            Asking::Mysql(config) => with_transactions(config),
+            Asking::Programs(_) => match options.group("client").is_some_and(|client| client.flag("cas")) {
+                true => (["read", "write", "cas"].as_slice().into(), true),
+                false => (["read", "write"].as_slice().into(), true),
+            },
+        }
+    }
+}
+
+/// Validates `target.client` for a cluster of these nodes.
+pub fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clients> {
+    clients_with_ports(options, nodes, &[])
+}
+
+/// Like [`clients`], where `ports` replace `target.port` for the first nodes.
+pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> Filled<Clients> {
+    let client = options.group("client").ok_or_else(missing)?;
+    let planner = Planner { options, client, nodes, ports, kind: kind(client)? };
+    let asking = match planner.kind {
+        "command" => Asking::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<Filled<_>>()?),
+        #[cfg(feature = "http")]
+        "http" => Asking::Http(planner.http()?),
+        #[cfg(feature = "redis")]
+        "redis" => {
+            let login = |login: &str| if login.is_empty() { Ok(Vec::new()) } else { placeholders::words(login) };
+            Asking::Redis(planner.commands(redis::Command::render, login)?)
+        }
+        #[cfg(feature = "postgres")]
+        "postgres" => {
+            let login = |login: &str| postgres::config(login, client.group("tls").is_some());
+            Asking::Postgres(planner.commands(|text, op| sql::statement(text, op, postgres::DIALECT), login)?)
+        }
+        #[cfg(feature = "mysql")]
+        "mysql" => {
+            Asking::Mysql(planner.commands(|text, op| sql::statement(text, op, mysql::DIALECT), mysql::Account::parse)?)
+        }
+        #[cfg(feature = "zookeeper")]
+        "zookeeper" => Asking::Zookeeper(planner.commands(zookeeper::command, |_| Ok(()))?),
+        #[cfg(feature = "amqp")]
+        "amqp" => Asking::Amqp(planner.commands(amqp::command, |login| amqp::account(login).map(drop))?),
+        #[cfg(feature = "nats")]
+        "nats" => Asking::Nats(planner.commands(nats::command, nats::account)?),
+        kind => return Err(compiled_out(kind)),
+    };
+    let connect = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
+    Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect, workload: String::new() })
+}
+
+fn missing() -> Problem {
+    Problem::new(&["client"], "an exec target needs `client`: who asks the nodes").suggest(
+        "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, or `client: {http: …}`",
+    )
+}
+
+fn compiled_out(kind: &str) -> Problem {
+    invalid(&format!("client.{kind}"), format_args!("this build does not include the `{kind}` client"))
+        .suggest(format!("enable the `{kind}` feature of the duress-clients crate, or use `client.command`"))
+}
+
+fn invalid(path: &str, why: impl std::fmt::Display) -> Problem {
+    Problem::at(path, format!("target.{path}: {why}"))
+}
+
+/// The one kind of client that is configured. Options that it would ignore are refused.
+fn kind(client: &Opts) -> Filled<&'static str> {
+    let is_given = |name: &str| match name {
+        "command" => !client.words(name).is_empty(),
+        "http" => !client.groups(name).is_empty(),
+        "login" => client.maybe_text(name).is_some_and(|login| !login.is_empty()),
+        "tls" | "sentinel" => client.group(name).is_some(),
+        _ => !client.pairs(name).is_empty(),
+    };
+    let kinds = ["command", "http", "redis", "postgres", "mysql", "zookeeper", "amqp", "nats"];
+    let mut given = kinds.into_iter().filter(|kind| is_given(kind));
+    let kind = given.next().ok_or_else(missing)?;
+    if let Some(other) = given.next() {
+        let problem = Problem::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
+        return Err(problem.suggest("leave one"));
+    }
+    match APPLIES_TO.iter().find(|(option, kinds)| is_given(option) && !kinds.contains(&kind)) {
+        Some((option, kinds)) => {
+            Err(invalid(&format!("client.{option}"), format_args!("a `{kind}` client does not use it"))
+                .suggest(format!("remove it; it applies to {}", kinds.join(", "))))
+        }
+        None => Ok(kind),
+    }
+}
+
+/// The inputs from which the settings of a client are derived.
+struct Planner<'a> {
+    options: &'a Opts,
+    client: &'a Opts,
+    nodes: &'a [(Host, Ipv4Addr)],
+    ports: &'a [u16],
+    kind: &'static str,
+}
+
+impl Planner<'_> {
+    fn around(&self, node: usize) -> Around<'_> {
+        let port = self.ports.get(node).copied().or(port(self.options));
+        Around { nodes: self.nodes, node, here: self.options.text("here"), port, own: None }
+    }
+
+    /// A text with its placeholders replaced, for each node.
+    fn for_each_node(&self, text: &str, path: &str) -> Filled<Vec<String>> {
+        (0..self.nodes.len()).map(|node| at(path, self.around(node).fill(text))).collect()
+    }
+
+    fn port(&self, path: &str) -> Filled<u16> {
+        needed(self.client_port().or(port(self.options)), path)
+    }
+
+    /// The port that clients use instead of `target.port`. If that port serves HTTP, as Patroni's does, it cannot be
+    /// the port of PostgreSQL, which then has its default.
+    fn client_port(&self) -> Option<u16> {
+        const POSTGRES_PORT: u16 = 5432;
+        let uses_http = |name: &str| {
+            self.options.has(name) && self.options.group(name).is_some_and(|group| group.maybe_text("http").is_some())
+        };
+        let is_default = self.kind == "postgres" && (uses_http("ready") || uses_http("role"));
+        port(self.client).or(is_default.then_some(POSTGRES_PORT))
+    }
+
+    /// The port of each node.
+    fn ports(&self, path: &str) -> Filled<Vec<u16>> {
+        (0..self.nodes.len()).map(|node| needed(self.client_port().or(self.around(node).port), path)).collect()
+    }
+
+    fn program(&self, node: usize) -> Filled<Command> {
+        let command = words(&self.around(node), self.client, "command", "client.command")?;
+        Ok((command, pairs(&self.around(node), self.client, "environment", "client.environment")?))
+    }
+
+    #[cfg(feature = "http")]
+    fn http(&self) -> Filled<Config<Request>> {
+        let parse = |(name, options): &(SmolStr, Opts)| {
+            Ok((name.to_string(), Request::parse(options, &format!("client.http.{name}"))?))
+        };
+        self.config(self.client.groups("http").iter().map(parse).collect::<Filled<_>>()?)
+    }
+
+    /// The settings of a client whose templates are texts. The two functions validate templates and logins.
+    fn commands<T, L>(
+        &self,
+        render: impl Fn(&str, &Op) -> Result<T, String>,
+        parse_login: impl Fn(&str) -> Result<L, String>,
+    ) -> Filled<Config<String>> {
+        let templates = self.client.pairs(self.kind).iter();
+        let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
+        for (name, template) in &config.templates.0 {
+            at(format!("client.{}.{name}", self.kind), render(template, &sample()))?;
+        }
+        for login in &config.logins {
+            at("client.login", parse_login(login))?;
+        }
+        Ok(config)
+    }
+
+    fn config<T>(&self, templates: Vec<(String, T)>) -> Filled<Config<T>> {
+        let has_transactions = matches!(self.kind, "redis" | "postgres" | "mysql");
+        let mut seen = Vec::new();
+        for (name, _) in &templates {
+            let (function, path) = (Function::named(name), format!("client.{}.{name}", self.kind));
+            let name = function.name();
+            if !(OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name))) {
+                let problem = invalid(&path, "no workload has this operation");
+                return Err(problem.suggest(format!("the operations are {}", OPERATIONS.join(", "))));
+            }
+            if seen.contains(&function) {
+                return Err(invalid(&path, format_args!("`{name}` is declared twice")));
+            }
+            seen.push(function);
+        }
+        Ok(Config {
+            port: self.port(&format!("client.{}", self.kind))?,
+            node_ports: self.ports(&format!("client.{}", self.kind))?,
+            logins: self.for_each_node(self.client.maybe_text("login").map_or("", SmolStr::as_str), "client.login")?,
+            tls: self.client.group("tls").map(|tls| self.tls(tls)).transpose()?,
+            sentinel: self.client.group("sentinel").map(|sentinel| self.sentinel(sentinel)).transpose()?,
+            templates: Templates(templates),
+        })
+    }
+
+    fn tls(&self, tls: &Opts) -> Filled<TlsOptions> {
+        let here = Path::new(self.options.text("here").as_str());
+        let file = |name: &str| {
+            let path = tls.maybe_text(name).map(|path| at(format!("client.tls.{name}"), self.around(0).fill(path)));
+            path.transpose().map(|path| path.map(|path| here.join(path).to_string_lossy().into_owned()))
+        };
+        let identity = match (file("cert")?, file("key")?) {
+            (Some(cert), Some(key)) => Some((cert, key)),
+            (None, None) => None,
+            _ => return Err(invalid("client.tls", "`cert` and `key` must be given together")),
+        };
+        let names = tls.maybe_text("name").map(|name| self.for_each_node(name, "client.tls.name")).transpose()?;
+        let options = TlsOptions { ca: file("ca")?, identity, names: names.unwrap_or_default() };
+        if tls.flag("verify") && options.ca.is_none() {
+            let problem = invalid("client.tls", "the servers' certificates can't be verified without `ca`");
+            return Err(problem.suggest("give `ca: FILE`, or `verify: false`"));
+        }
+        if !tls.flag("verify") && (options.ca.is_some() || !options.names.is_empty()) {
+            return Err(invalid("client.tls.verify", "`ca` and `name` have no effect with `verify: false`"));
+        }
+        // `here` is relative until the options belong to a scenario.
+        if here.is_absolute() {
+            at("client.tls", Tls::load(&options))?;
+        }
+        Ok(options)
+    }
+
+    fn sentinel(&self, sentinel: &Opts) -> Filled<Sentinel> {
+        let master = sentinel.maybe_text("master").ok_or_else(|| invalid("client.sentinel", "`master` is missing"))?;
+        let default = [SmolStr::new_static(SERVING)];
+        let mut nodes = Vec::new();
+        for name in Some(sentinel.words("on")).filter(|on| !on.is_empty()).unwrap_or(&default) {
+            let before = nodes.len();
+            nodes.extend((0..self.nodes.len()).filter(|node| {
+                let (host, _) = &self.nodes[*node];
+                host == name || group(host) == name
+            }));
+            if nodes.len() == before {
+                return Err(invalid("client.sentinel.on", format_args!("there is no node or group {name:?}")));
+            }
+        }
+        let login = sentinel.maybe_text("login").map_or("", SmolStr::as_str);
+        if !login.is_empty() {
+            at("client.sentinel.login", placeholders::words(login))?;
+        }
+        Ok(Sentinel {
+            master: master.to_string(),
+            port: sentinel.integer("port") as u16,
+            login: login.into(),
+            // Every sentinel gets a turn within the time of one operation.
+            timeout: self.client.duration("timeout") / nodes.len() as u32,
+            nodes,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_core::plugin::{Opt, Value};
+
+    use super::*;
+    use crate::options::CLIENT;
+
+    #[test]
+    fn a_protocol_is_refused_exactly_when_its_feature_is_off() {
+        const TARGET: &[Opt] =
+            &[Opt::folder("here", ""), Opt::integer("port", 1..=65_535, 1, ""), Opt::group("client", CLIENT, "")];
+        let client = Opts::with(CLIENT, &[("redis", Value::Pairs(vec![("read".into(), "GET {key}".into())]))]);
+        let target = Opts::with(TARGET, &[("client", Value::Group(client))]);
+        let error = clients(&target, &[("n1".into(), Ipv4Addr::LOCALHOST)]).err().map(|problem| problem.message);
+        let refusal = "target.client.redis: this build does not include the `redis` client";
+        assert_eq!(error.as_deref(), cfg!(not(feature = "redis")).then_some(refusal));
+    }
+}

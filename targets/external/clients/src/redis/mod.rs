@@ -1,0 +1,127 @@
+//! The client for Redis and compatible servers, standalone, as a cluster, or behind Sentinel.
+//!
+//! The client keeps no map of cluster slots. Every operation starts at its assigned node and follows redirects, so a
+//! master that has been replaced without noticing still receives requests.
+
+mod command;
+mod resp;
+mod sentinel;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::net::IpAddr;
+
+use duress_core::history::{Function, Op, Value};
+
+pub(crate) use self::command::Command;
+use self::resp::Connection;
+use crate::call::{Call, committed, steps};
+use crate::endpoint::Endpoint;
+use crate::failure::Failure;
+use crate::net;
+use crate::sessions::Session;
+
+/// A connection to one server.
+pub(crate) struct Redis {
+    connection: Connection,
+    /// The master's address, if a sentinel chose the server.
+    discovered: Option<IpAddr>,
+}
+
+impl Session for Redis {
+    type Template = String;
+
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Redis> {
+        let Some(sentinel) = endpoint.sentinel else {
+            return Ok(Redis { connection: Connection::open(endpoint).await?, discovered: None });
+        };
+        let (connection, master) = sentinel.connect(endpoint).await?;
+        Ok(Redis { connection, discovered: Some(master) })
+    }
+
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        match self.operation(call).await {
+            // The master was demoted, so the next operation asks the sentinels again.
+            Err(failure) if self.discovered.is_some() && failure.message.starts_with("READONLY") => {
+                Err(failure.closing())
+            }
+            result => result,
+        }
+    }
+
+    fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
+        self.discovered.or(Some(requested))
+    }
+
+    fn is_closed(&mut self) -> bool {
+        net::is_closed(&mut self.connection.0)
+    }
+}
+
+fn command(template: &str, op: &Op) -> Result<Command, Failure> {
+    Command::render(template, op).map_err(Failure::unsendable)
+}
+
+impl Redis {
+    async fn send(&mut self, command: &Command, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        call.log_request(command.0.join(" "));
+        let reply = self.connection.request(&command.0).await?;
+        call.log_reply(&reply);
+        command.check(reply)
+    }
+
+    async fn operation(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let op = call.op;
+        if call.is_ping() {
+            return self.send(&command("PING", op)?, call).await.map(|_| Value::Nil);
+        }
+        if call.redirect.as_ref().is_some_and(|redirect| redirect.asking) {
+            self.send(&command("ASKING", op)?, call).await?;
+        }
+        if op.f == Function::Txn && call.templates.get("txn").is_none() {
+            return self.transaction(call).await;
+        }
+        let command = command(call.template(op)?, op)?;
+        call.may_take_effect = true;
+        let reply = self.send(&command, call).await?;
+        command.interpret(op, call.shape(op), reply)
+    }
+
+    async fn transaction(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let (op, templates) = (call.op, call.templates);
+        let steps = steps(op)?;
+        let commands = steps.iter().map(|step| command(call.template(step)?, step)).collect::<Result<Vec<_>, _>>()?;
+        let (begin, commit) =
+            (command(templates.or("begin", "MULTI"), op)?, command(templates.or("commit", "EXEC"), op)?);
+        let rollback = command(templates.or("rollback", "DISCARD"), op)?;
+        // After any other command, the server may execute each step as it arrives.
+        let queued = begin.is(&["MULTI"]);
+        self.send(&begin, call).await?;
+        call.may_take_effect = !queued;
+        let mut replies = Vec::new();
+        for command in &commands {
+            match self.send(command, call).await {
+                Ok(reply) => replies.push(reply),
+                Err(failure) if !queued => return Err(Failure::indeterminate(failure.message).closing()),
+                Err(failure) if failure.reusable && self.send(&rollback, call).await.is_ok() => return Err(failure),
+                Err(failure) => return Err(failure.closing()),
+            }
+        }
+        call.may_take_effect = true;
+        match self.send(&commit, call).await {
+            Err(failure) if !queued => return Err(Failure::indeterminate(failure.message).closing()),
+            // Some errors leave the connection inside MULTI.
+            Err(failure) => return Err(failure.closing()),
+            Ok(_) if !queued => {}
+            Ok(Value::Nil) => return Err(Failure::not_done()),
+            Ok(Value::Vector(results)) if results.len() == steps.len() => replies = results,
+            Ok(other) => return Err(Failure::unexpected("one reply for each step", other).closing()),
+        }
+        let results = steps.iter().zip(&commands).zip(replies).map(|((step, command), reply)| {
+            // The other steps were applied, even if this one was declined.
+            command.interpret(step, call.shape(step), reply).map_err(|failure| Failure::indeterminate(failure.message))
+        });
+        Ok(committed(op, &steps, results.collect::<Result<_, _>>()?))
+    }
+}

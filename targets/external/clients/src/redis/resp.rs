@@ -1,0 +1,102 @@
+//! RESP2, the wire protocol of Redis (<https://redis.io/docs/latest/develop/reference/protocol-spec/>).
+
+use std::fmt;
+use std::io;
+
+use duress_core::history::Value;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt};
+
+use crate::endpoint::Endpoint;
+use crate::net::{MAX_REPLY, Stream, malformed, send};
+use crate::placeholders::words;
+
+/// The maximum nesting of arrays in a reply.
+const MAX_DEPTH: u8 = 8;
+
+/// A reply: a value in which text is not decoded yet, or the first error in it.
+#[derive(Debug, PartialEq)]
+pub(super) enum Reply {
+    Value(Value),
+    /// The command failed.
+    Error(String),
+    /// An element of an array is an error, as when one command of a transaction fails.
+    PartialError(String),
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Reply::Value(value) => value.fmt(f),
+            Reply::Error(text) | Reply::PartialError(text) => f.write_str(text),
+        }
+    }
+}
+
+/// A connection to a server or a sentinel.
+pub(super) struct Connection(pub(super) Stream);
+
+impl Connection {
+    /// Connects, and sends the endpoint's login command if there is one.
+    pub(super) async fn open(endpoint: &Endpoint<'_>) -> io::Result<Connection> {
+        let mut connection = Connection(endpoint.connect().await?);
+        if !endpoint.login.is_empty() {
+            connection.expect(&words(endpoint.login).map_err(io::Error::other)?).await?;
+        }
+        Ok(connection)
+    }
+
+    pub(super) async fn request(&mut self, command: &[impl AsRef<str>]) -> io::Result<Reply> {
+        let mut request = format!("*{}\r\n", command.len());
+        for word in command.iter().map(AsRef::as_ref) {
+            request += &format!("${}\r\n{word}\r\n", word.len());
+        }
+        send(&mut self.0, request.as_bytes()).await?;
+        self.reply(MAX_DEPTH, &mut { MAX_REPLY }).await
+    }
+
+    /// Sends a command that must succeed.
+    pub(super) async fn expect(&mut self, command: &[impl AsRef<str>]) -> io::Result<Value> {
+        match self.request(command).await? {
+            Reply::Value(value) => Ok(value),
+            error => Err(io::Error::other(error.to_string())),
+        }
+    }
+
+    /// Reads a reply of at most `budget` bytes, and subtracts its size.
+    async fn reply(&mut self, depth: u8, budget: &mut usize) -> io::Result<Reply> {
+        let mut line = String::new();
+        *budget -= (&mut self.0).take(*budget as u64).read_line(&mut line).await?;
+        let incomplete =
+            || if *budget == 0 { malformed("the reply is too large") } else { io::ErrorKind::UnexpectedEof.into() };
+        let line = line.strip_suffix("\r\n").ok_or_else(incomplete)?;
+        let length = |text: &str| {
+            let length = text.parse::<usize>().ok().filter(|length| length < budget);
+            length.ok_or_else(|| malformed("a length is invalid or too large"))
+        };
+        let value = match line.split_at_checked(1).unwrap_or_default() {
+            ("-", text) => return Ok(Reply::Error(text.into())),
+            ("+", text) => text.into(),
+            (":", text) => Value::Int(text.parse().map_err(|_| malformed("an integer is invalid"))?),
+            ("$" | "*", "-1") => Value::Nil,
+            ("$", text) => {
+                let length = length(text)?;
+                *budget -= length;
+                let mut bytes = vec![0; length + 2];
+                self.0.read_exact(&mut bytes).await?;
+                String::from_utf8_lossy(&bytes[..length]).as_ref().into()
+            }
+            ("*", text) if depth > 0 => {
+                let (mut items, mut first_error) = (Vec::new(), None);
+                for _ in 0..length(text)? {
+                    match Box::pin(self.reply(depth - 1, budget)).await? {
+                        Reply::Value(item) => items.push(item),
+                        Reply::Error(text) | Reply::PartialError(text) => first_error = first_error.or(Some(text)),
+                    }
+                }
+                return Ok(first_error.map_or(Reply::Value(Value::Vector(items)), Reply::PartialError));
+            }
+            _ => return Err(malformed("the reply is not RESP2")),
+        };
+        Ok(Reply::Value(value))
+    }
+}

@@ -1,0 +1,170 @@
+//! The part that all built-in clients share: connection pools, timeouts and redirects.
+//!
+//! An operation is never retried. It is sent a second time only after a redirect, which proves that the first server
+//! did not execute it.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use duress_core::history::{Op, Value};
+use tokio::time::timeout;
+
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::config::Config;
+use crate::endpoint::{Endpoint, Nodes};
+use crate::failure::Failure;
+use crate::tls::Tls;
+
+/// The maximum number of redirects that one operation follows.
+const MAX_REDIRECTS: usize = 5;
+/// The maximum number of idle connections to one server.
+const MAX_IDLE: usize = 256;
+/// How many operations of each name are written to the client host's log, with their requests and replies. Probes
+/// are counted separately.
+const LOGGED_CALLS: usize = 8;
+
+/// A connection that speaks one protocol.
+pub(crate) trait Session: Sized + Send {
+    /// The scenario's description of one operation.
+    type Template: Sync;
+
+    /// Connects and logs in.
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Self>;
+
+    /// Executes the call's operation and returns its result.
+    async fn run(&mut self, call: &mut Call<'_, Self::Template>) -> Result<Value, Failure>;
+
+    /// The server at the other end. It differs from `requested` if the client chooses its own server.
+    fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
+        Some(requested)
+    }
+
+    /// Whether the server is known to have closed this idle connection.
+    fn is_closed(&mut self) -> bool {
+        false
+    }
+}
+
+/// The connections of one client host.
+pub(crate) struct Sessions<S: Session> {
+    config: Config<S::Template>,
+    nodes: Nodes,
+    workload: String,
+    timeout: Duration,
+    /// An error here fails every operation with the reason.
+    tls: Result<Option<Tls>, String>,
+    idle: Mutex<HashMap<SocketAddr, Vec<S>>>,
+    logged: Mutex<HashMap<(String, bool), usize>>,
+}
+
+impl<S: Session> std::fmt::Debug for Sessions<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sessions").field("nodes", &self.nodes).finish_non_exhaustive()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<S: Session> Sessions<S> {
+    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, workload: &str, timeout: Duration) -> Sessions<S> {
+        let tls = config.tls.as_ref().map(Tls::load).transpose();
+        let (idle, logged) = Default::default();
+        Sessions { config, nodes, workload: workload.into(), timeout, tls, idle, logged }
+    }
+
+    /// Executes an operation, starting at `node`. The answer names the node that handled it last.
+    pub(crate) async fn ask(&self, op: &Op, node: usize) -> Answer {
+        let mut call = Call {
+            op,
+            templates: &self.config.templates,
+            workload: &self.workload,
+            redirect: None,
+            may_take_effect: false,
+            transcript: self.should_log(op).then(Vec::new),
+        };
+        let mut answered_by = Some(node);
+        let result = timeout(self.timeout, self.follow_redirects(&mut call, node, &mut answered_by)).await;
+        let result = result.unwrap_or_else(|_| Err(Failure::indeterminate("timeout")));
+        if let Some(transcript) = call.transcript.take().filter(|transcript| !transcript.is_empty()) {
+            eprintln!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  "));
+        }
+        let answer = match result {
+            Ok(value) => Answer::ok(value),
+            Err(failure) if failure.definite || !call.may_take_effect => Answer::failed(failure.message),
+            Err(failure) => Answer::unknown(failure.message),
+        };
+        answer.answered_by(answered_by)
+    }
+
+    fn should_log(&self, op: &Op) -> bool {
+        let mut logged = lock(&self.logged);
+        let count = logged.entry((op.name().to_owned(), op.is_probe())).or_default();
+        *count += 1;
+        *count <= LOGGED_CALLS
+    }
+
+    async fn follow_redirects(
+        &self,
+        call: &mut Call<'_, S::Template>,
+        mut node: usize,
+        answered_by: &mut Option<usize>,
+    ) -> Result<Value, Failure> {
+        let mut port = self.config.node_ports.get(node).copied().unwrap_or(self.config.port);
+        for _ in 0..=MAX_REDIRECTS {
+            *answered_by = Some(node);
+            let address = self.nodes.address(node).ok_or_else(|| Failure::definite("no-such-node"))?;
+            let address = SocketAddr::new(address, port);
+            let mut session = self.check_out(node, address).await?;
+            *answered_by = session.peer(address.ip()).and_then(|peer| self.nodes.index(peer));
+            let result = session.run(call).await;
+            if result.as_ref().err().is_none_or(|failure| failure.reusable) {
+                self.check_in(address, session);
+            }
+            let Err(Failure { redirect: Some(redirect), message, .. }) = result else { return result };
+            call.may_take_effect = false;
+            if !redirect.host.is_empty() {
+                let target = self.nodes.resolve(&redirect.host).await.and_then(|address| self.nodes.index(address));
+                node =
+                    target.ok_or_else(|| Failure::definite(format_args!("{message} (not a node of the cluster)")))?;
+            }
+            port = redirect.port.unwrap_or(port);
+            call.redirect = Some(*redirect);
+        }
+        Err(Failure::definite(format_args!("too-many-redirects: no result after {MAX_REDIRECTS} redirects")))
+    }
+
+    async fn check_out(&self, node: usize, address: SocketAddr) -> Result<S, Failure> {
+        while let Some(mut session) = self.pop_idle(address) {
+            if !session.is_closed() {
+                return Ok(session);
+            }
+        }
+        let endpoint = Endpoint {
+            node,
+            address,
+            nodes: &self.nodes,
+            login: self.config.logins.get(node).map_or("", String::as_str),
+            tls: self.tls.as_ref().map_err(Failure::unsendable)?.as_ref(),
+            sentinel: self.config.sentinel.as_ref(),
+        };
+        S::open(&endpoint).await.map_err(|e| Failure::definite(format_args!("unreachable: {e}")))
+    }
+
+    fn pop_idle(&self, address: SocketAddr) -> Option<S> {
+        lock(&self.idle).get_mut(&address)?.pop()
+    }
+
+    fn check_in(&self, address: SocketAddr, session: S) {
+        let mut idle = lock(&self.idle);
+        let pool = idle.entry(address).or_default();
+        if pool.len() < MAX_IDLE {
+            pool.push(session);
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! The replacement for TLS in builds without the `tls` feature.
+
+use std::io;
+
+use crate::config::TlsOptions;
+use crate::net::{Stream, Transport};
+
+/// A TLS configuration that cannot be constructed.
+#[derive(Clone, Debug)]
+pub(crate) enum Tls {}
+
+impl Tls {
+    pub(crate) fn load(_: &TlsOptions) -> Result<Tls, String> {
+        Err("this build does not include TLS".into())
+    }
+
+    pub(crate) async fn handshake(&self, _: Option<usize>, _: Box<dyn Transport>) -> io::Result<Stream> {
+        match *self {}
+    }
+}

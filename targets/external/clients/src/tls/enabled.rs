@@ -1,0 +1,147 @@
+//! TLS for the built-in clients, with rustls.
+//!
+//! Nodes get their addresses when a run starts, so test certificates rarely name them. The certificate chain and the
+//! server name are therefore verified independently, as with PostgreSQL's `verify-ca` and `verify-full`.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio::io::BufReader;
+use tokio_rustls::TlsConnector;
+
+use crate::config::TlsOptions;
+use crate::net::{Stream, Transport};
+
+/// The maximum size of a PEM file, in bytes.
+const MAX_PEM: u64 = 4 << 20;
+
+/// A loaded TLS configuration.
+#[derive(Clone, Debug)]
+pub(crate) struct Tls {
+    config: Arc<ClientConfig>,
+    names: Vec<ServerName<'static>>,
+}
+
+impl Tls {
+    /// Reads the certificates and the key.
+    pub(crate) fn load(options: &TlsOptions) -> Result<Tls, String> {
+        let name = |name: &String| ServerName::try_from(name.clone()).map_err(|e| format!("{name:?}: {e}"));
+        let names = options.names.iter().map(name).collect::<Result<Vec<_>, _>>()?;
+        let trusted = options.ca.as_deref().map(certificates).transpose()?.unwrap_or_default();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(trusted.iter().cloned());
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, which test clusters do not need")]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let algorithms = provider.signature_verification_algorithms;
+        let verifier = Verifier { trusted, roots, check_name: !names.is_empty(), algorithms };
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|e| e.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let config = match &options.identity {
+            None => builder.with_no_client_auth(),
+            Some((chain, path)) => {
+                let key = PrivateKeyDer::from_pem_slice(&read(path)?);
+                let key = key.map_err(|e| format!("{path} has no private key in PEM format: {e}"))?;
+                builder.with_client_auth_cert(certificates(chain)?, key).map_err(|e| format!("{chain}: {e}"))?
+            }
+        };
+        Ok(Tls { config: Arc::new(config), names })
+    }
+
+    /// Performs the handshake with a server, which is the given node or a host outside the cluster.
+    pub(crate) async fn handshake(&self, node: Option<usize>, transport: Box<dyn Transport>) -> io::Result<Stream> {
+        // rustls requires a name. An address is not sent to the server, and the verifier ignores it.
+        let unnamed = || ServerName::from(Ipv4Addr::UNSPECIFIED);
+        let name = self.names.get(node.unwrap_or(0)).cloned().unwrap_or_else(unnamed);
+        let stream = TlsConnector::from(self.config.clone()).connect(name, transport).await;
+        let stream = stream.map_err(|e| io::Error::new(e.kind(), format!("TLS handshake: {e}")))?;
+        Ok(BufReader::new(Box::new(stream)))
+    }
+}
+
+fn read(path: &str) -> Result<Vec<u8>, String> {
+    let unreadable = |e: io::Error| format!("can't read {path}: {e}");
+    let metadata = Path::new(path).metadata().map_err(unreadable)?;
+    if !metadata.is_file() || metadata.len() > MAX_PEM {
+        return Err(format!("{path} is not a regular file of at most {} MiB", MAX_PEM >> 20));
+    }
+    std::fs::read(path).map_err(unreadable)
+}
+
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
+    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{path} has no certificate in PEM format"))
+}
+
+#[derive(Debug)]
+struct Verifier {
+    /// The certificates in `ca`. If there are none, the server's certificate is not even parsed, because rustls
+    /// rejects the X.509 version 1 certificates that many tutorials create.
+    trusted: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
+    check_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        if self.trusted.is_empty() {
+            return Ok(ServerCertVerified::assertion());
+        }
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        // Path building rejects a self-signed certificate that is marked as a CA, which `openssl req -x509` creates.
+        if !self.trusted.contains(certificate) {
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all)?;
+        }
+        if self.check_name {
+            verify_server_name(&parsed, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        if self.trusted.is_empty() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        if self.trusted.is_empty() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

@@ -1,0 +1,247 @@
+//! Converts between history values and the untyped text that servers store.
+//!
+//! A reply is decoded according to the result that the operation expects, never by its appearance alone: `{"a":1}` is
+//! text in a register and a map of balances in the bank workload.
+
+use duress_core::history::{Function, Op, Value};
+use serde_json::json;
+
+use crate::failure::Failure;
+
+/// The text under which a register value is stored. [`decode`] is its inverse.
+///
+/// Text is stored verbatim, unless it would decode as something else (`7`, `null`); then it becomes a JSON string.
+pub(crate) fn encode(value: &Value) -> String {
+    match value {
+        Value::Nil => "null".into(),
+        Value::Int(number) => number.to_string(),
+        Value::Text(text) if decode(text) == *value => text.to_string(),
+        Value::Text(text) => json!(text).to_string(),
+        other => json!({"#edn": other.to_string()}).to_string(),
+    }
+}
+
+/// The register value that a stored text represents.
+pub(crate) fn decode(text: &str) -> Value {
+    let trimmed = text.trim();
+    let is_json = trimmed == "null" || trimmed.starts_with('"') || trimmed.starts_with(r##"{"#edn":"##);
+    let decoded = if is_json { Value::from_json(trimmed) } else { integer(trimmed) };
+    decoded.unwrap_or_else(|| text.into())
+}
+
+/// Accepts only the canonical spelling of an integer, so that `007` and `+7` stay text.
+fn integer(text: &str) -> Option<Value> {
+    text.parse::<i64>().ok().filter(|number| number.to_string() == text).map(Value::Int)
+}
+
+/// Reads `true` and `false` as JSON, SQL and Redis spell them.
+pub(crate) fn boolean(value: &Value) -> Option<bool> {
+    match value {
+        Value::Bool(flag) => Some(*flag),
+        Value::Int(count) if *count >= 0 => Some(*count > 0),
+        Value::Text(text) => match text.trim().to_ascii_lowercase().as_str() {
+            "t" | "true" => Some(true),
+            "f" | "false" => Some(false),
+            other => boolean(&integer(other)?),
+        },
+        _ => None,
+    }
+}
+
+/// Whether a healthy server may decline the operation because its precondition does not hold.
+pub(crate) fn is_conditional(op: &Op) -> bool {
+    matches!(op.name(), "cas" | "transfer" | "acquire" | "renew" | "release")
+}
+
+/// The kind of result that an operation expects.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Shape {
+    /// No result: the operation only changes state.
+    Nothing,
+    /// One value, or nil.
+    Scalar,
+    Boolean,
+    /// A list of integers.
+    List,
+    /// A map from accounts to balances.
+    Map,
+    /// Not known, so text that looks like JSON is parsed.
+    Any,
+}
+
+/// The bundled workloads in which a read of a key returns one value. This includes `duress kv get`.
+const SCALAR_READS: &[&str] = &[
+    "bank",
+    "consensus",
+    "counter",
+    "echo",
+    "kafka",
+    "lock",
+    "multi-register",
+    "pn-counter",
+    "queue",
+    "register",
+    "rw-register",
+    "set",
+    "set-removes",
+    "unique-ids",
+    "write-skew",
+];
+
+impl Shape {
+    /// The result that `op` expects under the workload of this name.
+    pub(crate) fn of(op: &Op, workload: &str) -> Shape {
+        match op.name() {
+            "txn" => Shape::Any,
+            name if op.only_changes() || name == "remove" => Shape::Nothing,
+            "contains" => Shape::Boolean,
+            "dequeue" | "acquire" | "propose" | "echo" => Shape::Scalar,
+            "drain" => Shape::List,
+            "read" | "get" => match (workload, op.key.is_some()) {
+                ("append-log" | "list-append", true) | ("set", false) => Shape::List,
+                ("bank", false) => Shape::Map,
+                ("pn-counter", false) => Shape::Scalar,
+                (_, true) if SCALAR_READS.contains(&workload) => Shape::Scalar,
+                _ => Shape::Any,
+            },
+            _ => Shape::Any,
+        }
+    }
+
+    /// Decodes the reply to `op`, in which text is still as the server sent it. A reply that does not have this shape
+    /// is indeterminate, so that a misread value never reaches a checker.
+    pub(crate) fn decode(self, op: &Op, reply: &Value) -> Result<Value, Failure> {
+        let (decoded, expected) = match self {
+            Shape::Nothing => return Ok(Value::Nil),
+            Shape::Any => return Ok(structured(reply)),
+            Shape::Scalar => (scalar(reply), "one value"),
+            Shape::Boolean if reply.is_nil() => return Ok(false.into()),
+            Shape::Boolean => (boolean(reply).map(Value::Bool), "true or false"),
+            Shape::List => (list(reply), "a list of integers"),
+            Shape::Map => (balances(reply), "the balances of the accounts"),
+        };
+        match decoded {
+            Some(Value::Nil) if op.f == Function::Acquire => Err(Failure::unexpected("a fencing token", reply)),
+            Some(value) => Ok(value),
+            // A probe only asks whether the node serves, and may use a statement that was written for other results.
+            None if op.is_probe() => Ok(structured(reply)),
+            None => Err(Failure::unexpected(expected, reply)),
+        }
+    }
+}
+
+fn scalar(reply: &Value) -> Option<Value> {
+    match reply {
+        Value::Text(text) => Some(decode(text)),
+        Value::Vector(items) => match &items[..] {
+            [] => Some(Value::Nil),
+            [only] => scalar(only),
+            _ => None,
+        },
+        other => Some(other.clone()),
+    }
+}
+
+fn list(reply: &Value) -> Option<Value> {
+    match structured(reply) {
+        Value::Nil => Some(Value::Vector(Vec::new())),
+        Value::Int(only) => Some(Value::Vector(vec![only.into()])),
+        // Elements of another type are kept: the server may have corrupted them, which a checker must see.
+        Value::Vector(items) if !items.iter().any(|item| matches!(item, Value::Vector(_) | Value::Map(_))) => {
+            Some(Value::Vector(items))
+        }
+        Value::Set(items) => Some(Value::Set(items)),
+        // `GROUP_CONCAT` and Redis's `APPEND` build such text.
+        Value::Text(text) => {
+            let items = text.split([',', ' ', '\n', '\r']).filter(|item| !item.is_empty());
+            items.map(integer).collect::<Option<_>>().map(Value::Vector)
+        }
+        _ => None,
+    }
+}
+
+fn balances(reply: &Value) -> Option<Value> {
+    match structured(reply) {
+        Value::Nil => Some(Value::Nil),
+        Value::Map(entries) => map(entries.into_iter()),
+        Value::Vector(items) => match items.iter().map(pair).collect::<Option<Vec<_>>>() {
+            Some(pairs) => map(pairs.into_iter()),
+            None => Some(Value::Vector(items)),
+        },
+        _ => None,
+    }
+}
+
+fn pair(row: &Value) -> Option<(Value, Value)> {
+    match row.as_sequence()? {
+        [key, value] => Some((key.clone(), value.clone())),
+        _ => None,
+    }
+}
+
+fn map(entries: impl Iterator<Item = (Value, Value)>) -> Option<Value> {
+    Value::map(entries.map(|(key, value)| (key, structured(&value))).collect()).ok()
+}
+
+/// Parses integers, booleans, JSON and PostgreSQL arrays (`{1,2}`) in the texts of a reply.
+fn structured(reply: &Value) -> Value {
+    let text = match reply {
+        Value::Text(text) => text.trim(),
+        Value::Vector(items) => return Value::Vector(items.iter().map(structured).collect()),
+        other => return other.clone(),
+    };
+    let array = || {
+        let items = text.strip_prefix('{')?.strip_suffix('}').filter(|items| !items.contains(['{', '"']))?;
+        Some(Value::Vector(items.split_terminator(',').map(|item| structured(&item.into())).collect()))
+    };
+    let json = || matches!(text, "true" | "false" | "null") || text.starts_with(['[', '{']);
+    let parsed = integer(text).or_else(array).or_else(|| json().then(|| Value::from_json(text))?);
+    parsed.unwrap_or_else(|| reply.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_servers::{TEXTS, json};
+
+    #[test]
+    fn every_value_decodes_as_it_was_encoded() {
+        let others = ["null", "7", "-7", "true", "1.5", "[1]", r#"{"a":1}"#].map(json);
+        for value in TEXTS.iter().map(|text| Value::from(*text)).chain(others) {
+            assert_eq!(decode(&encode(&value)), value);
+        }
+        for text in ["nil", "007", "it's", r#"{"a":1}"#] {
+            assert_eq!(encode(&text.into()), text, "ordinary text is stored verbatim");
+        }
+    }
+
+    #[test]
+    fn replies_are_decoded_by_the_expected_result() {
+        let (keyed, unkeyed) = (Op::on(Function::Read, "k", Value::Nil), Op::new(Function::Read, Value::Nil));
+        let contains = Op::on(Function::other("contains"), "k", 1);
+        for (workload, op, reply, expected) in [
+            ("register", &keyed, r#""[1]""#, Some(r#""[1]""#)),
+            ("register", &keyed, r#""7\n""#, Some("7")),
+            ("register", &keyed, r#"["1", "2"]"#, None),
+            ("append-log", &keyed, r#""[1]""#, Some("[1]")),
+            ("list-append", &keyed, r#""{1,2}""#, Some("[1,2]")),
+            ("list-append", &keyed, r#""{}""#, Some("[]")),
+            ("set", &unkeyed, r#""7""#, Some("[7]")),
+            ("set", &unkeyed, r#""1,2,""#, Some("[1,2]")),
+            ("set", &unkeyed, r#"["1", "2"]"#, Some("[1,2]")),
+            ("set", &unkeyed, r#""[1,2""#, None),
+            ("set", &unkeyed, "null", Some("[]")),
+            ("pn-counter", &unkeyed, r#""7""#, Some("7")),
+            ("bank", &unkeyed, r#"[["0", "95"], ["1", "5"]]"#, Some(r#"{"0": 95, "1": 5}"#)),
+            ("bank", &unkeyed, r#""{\"0\": \"95\"}""#, Some(r#"{"0": 95}"#)),
+            ("bank", &unkeyed, r#""95""#, None),
+            ("set-removes", &contains, "0", Some("false")),
+            ("set-removes", &contains, r#""t""#, Some("true")),
+            ("set-removes", &contains, r#""maybe""#, None),
+            ("custom", &keyed, r#""[1]""#, Some("[1]")),
+        ] {
+            let decoded = Shape::of(op, workload).decode(op, &json(reply));
+            assert_eq!(decoded.ok(), expected.map(json), "{workload} {reply}");
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! The protocol of ZooKeeper (<https://github.com/apache/zookeeper/blob/master/zookeeper-jute/src/main/resources/zookeeper.jute>).
+//!
+//! A statement is words: `get /{key}`, or `sync get /{key}` to have the server catch up first; `set /{key} {value}`, which makes
+//! the node if there is none; `cas /{key} {from} {to}`, by the node's version.
+
+use std::io;
+use std::time::Duration;
+
+use duress_core::history::{Op, Value};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::io::AsyncReadExt;
+use tokio::time::Instant;
+
+use crate::call::Call;
+use crate::endpoint::Endpoint;
+use crate::failure::Failure;
+use crate::net::{self, MAX_REPLY, Stream};
+use crate::placeholders::{Context, words};
+use crate::sessions::Session;
+use crate::template::{Argument, render, verbatim};
+use crate::values::decode;
+
+/// The errors by which the server says that it did nothing. Any other leaves that open.
+const NO_NODE: i32 = -101;
+const BAD_VERSION: i32 = -103;
+const NODE_EXISTS: i32 = -110;
+
+const CREATE: i32 = 1;
+const GET: i32 = 4;
+const SET: i32 = 5;
+const SYNC: i32 = 9;
+
+/// Whatever version a node has.
+const ANY: i32 = -1;
+/// Where in what the server says of a node its version is, in bytes.
+const VERSION: usize = 32;
+/// How long a session should live without a word, in milliseconds. The server may say less.
+const LIFE: i32 = 40_000;
+/// The characters that are percent-encoded in a key, in addition to those outside ASCII.
+const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
+
+/// A connection, which is a session of its own.
+pub(crate) struct Zookeeper {
+    stream: Stream,
+    /// The number of the last request.
+    last: i32,
+    /// The idle time after which the session is too close to its expiry to be used.
+    max_idle: Duration,
+    used: Instant,
+}
+
+/// An answer's content, or the error that it is.
+type Said = Result<Vec<u8>, i32>;
+
+fn text(into: &mut Vec<u8>, text: &[u8]) {
+    into.extend_from_slice(&(text.len() as i32).to_be_bytes());
+    into.extend_from_slice(text);
+}
+
+/// The bytes at the front, which have their length before them, and the rest.
+fn buffer(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
+    let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(0);
+    Ok(rest.split_at_checked(length).ok_or(io::ErrorKind::UnexpectedEof)?)
+}
+
+impl Zookeeper {
+    async fn frame(&mut self) -> io::Result<Vec<u8>> {
+        let length = self.stream.read_u32().await? as usize;
+        if length > MAX_REPLY {
+            return Err(io::Error::other("this is not ZooKeeper"));
+        }
+        let mut frame = vec![0; length];
+        self.stream.read_exact(&mut frame).await?;
+        Ok(frame)
+    }
+
+    async fn send(&mut self, content: &[u8]) -> io::Result<()> {
+        let mut frame = Vec::new();
+        text(&mut frame, content);
+        net::send(&mut self.stream, &frame).await
+    }
+
+    async fn ask(&mut self, kind: i32, content: &[u8]) -> io::Result<Said> {
+        self.last += 1;
+        let number = self.last;
+        self.send(&[&number.to_be_bytes()[..], &kind.to_be_bytes(), content].concat()).await?;
+        loop {
+            let answer = self.frame().await?;
+            let (head, content) = answer.split_first_chunk::<16>().ok_or(io::ErrorKind::UnexpectedEof)?;
+            let word = |at: usize| i32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
+            if word(0) == number {
+                self.used = Instant::now();
+                return Ok(if word(12) == 0 { Ok(content.to_vec()) } else { Err(word(12)) });
+            }
+        }
+    }
+
+    /// A node's data, not decoded, and its version.
+    async fn get(&mut self, path: &str) -> io::Result<Result<(String, i32), i32>> {
+        let mut request = Vec::new();
+        text(&mut request, path.as_bytes());
+        request.push(0);
+        Ok(match self.ask(GET, &request).await? {
+            Err(error) => Err(error),
+            Ok(answer) => {
+                let (value, stat) = buffer(&answer)?;
+                let version = stat.get(VERSION..VERSION + 4).ok_or(io::ErrorKind::UnexpectedEof)?;
+                let version = i32::from_be_bytes([version[0], version[1], version[2], version[3]]);
+                Ok((String::from_utf8_lossy(value).into_owned(), version))
+            }
+        })
+    }
+
+    async fn set(&mut self, path: &str, value: &str, version: i32) -> io::Result<Said> {
+        let mut request = Vec::new();
+        text(&mut request, path.as_bytes());
+        text(&mut request, value.as_bytes());
+        request.extend_from_slice(&version.to_be_bytes());
+        self.ask(SET, &request).await
+    }
+
+    /// Makes a node that everybody may use.
+    async fn create(&mut self, path: &str, value: &str) -> io::Result<Said> {
+        let mut request = Vec::new();
+        text(&mut request, path.as_bytes());
+        text(&mut request, value.as_bytes());
+        request.extend_from_slice(&1_i32.to_be_bytes());
+        request.extend_from_slice(&31_i32.to_be_bytes());
+        text(&mut request, b"world");
+        text(&mut request, b"anyone");
+        request.extend_from_slice(&0_i32.to_be_bytes());
+        self.ask(CREATE, &request).await
+    }
+
+    async fn carry_out(&mut self, words: &[String]) -> io::Result<Result<Value, i32>> {
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        if let ["sync", _, path] = words[..] {
+            let mut request = Vec::new();
+            text(&mut request, path.as_bytes());
+            if let Err(error) = self.ask(SYNC, &request).await? {
+                return Ok(Err(error));
+            }
+        }
+        Ok(match words[..] {
+            ["get", path] | ["sync", "get", path] => match self.get(path).await? {
+                Err(NO_NODE) => Ok(Value::Nil),
+                found => found.map(|(data, _)| data.as_str().into()),
+            },
+            ["set", path, value] => {
+                let mut said = self.set(path, value, ANY).await?;
+                if said == Err(NO_NODE) {
+                    said = self.create(path, value).await?;
+                }
+                if said == Err(NODE_EXISTS) {
+                    said = self.set(path, value, ANY).await?;
+                }
+                said.map(|_| Value::Nil)
+            }
+            ["cas", path, from, to] => match self.get(path).await? {
+                Ok((value, version)) if decode(&value) == decode(from) => {
+                    self.set(path, to, version).await?.map(|_| Value::Nil)
+                }
+                Ok(_) => Err(BAD_VERSION),
+                Err(error) => Err(error),
+            },
+            _ => return Err(io::Error::other("no statement")),
+        })
+    }
+}
+
+impl Session for Zookeeper {
+    type Template = String;
+
+    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Zookeeper> {
+        let stream = endpoint.connect().await?;
+        let mut client = Zookeeper { stream, last: 0, max_idle: Duration::ZERO, used: Instant::now() };
+        // Version 0, nothing seen so far, and a new session with an empty password of 16 bytes.
+        let hello = [&[0; 12][..], &LIFE.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16], &[0]].concat();
+        client.send(&hello).await?;
+        let answer = client.frame().await?;
+        let life = answer.get(4..8).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let life = i32::from_be_bytes([life[0], life[1], life[2], life[3]]);
+        client.max_idle = Duration::from_millis(u64::try_from(life).unwrap_or(0) / 3);
+        Ok(client)
+    }
+
+    async fn run(&mut self, call: &mut Call<'_, String>) -> Result<Value, Failure> {
+        let template = if call.is_ping() { "get /" } else { call.template(call.op)? };
+        let words = command(template, call.op).map_err(Failure::unsendable)?;
+        call.log_request(words.join(" "));
+        call.may_take_effect = true;
+        let reply = self.carry_out(&words).await?.map_err(failure);
+        call.log_result(&reply);
+        call.decode(&reply?)
+    }
+
+    fn is_closed(&mut self) -> bool {
+        self.used.elapsed() > self.max_idle || net::is_closed(&mut self.stream)
+    }
+}
+
+/// Classifies an error code. Replies carry no text, so the names are those of `KeeperException.Code`.
+fn failure(code: i32) -> Failure {
+    let name = match code {
+        NO_NODE => return Failure::definite("not-done: NONODE"),
+        BAD_VERSION => return Failure::not_done(),
+        NODE_EXISTS => return Failure::definite("not-done: NODEEXISTS"),
+        -4 => "CONNECTIONLOSS",
+        -7 => "OPERATIONTIMEOUT",
+        -8 => "BADARGUMENTS",
+        -102 => "NOAUTH",
+        -112 => "SESSIONEXPIRED",
+        -118 => "SESSIONMOVED",
+        -119 => "NOTREADONLY",
+        _ => "an error of the server",
+    };
+    Failure::indeterminate(format_args!("error{code}: {name}")).closing()
+}
+
+/// Keeps an argument within one segment of a path.
+fn path_segment(argument: &Argument, _: Context<'_>) -> Result<String, String> {
+    Ok(utf8_percent_encode(&argument.text, RESERVED).to_string())
+}
+
+/// The words of a command for `op`.
+pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
+    let word = |word: &String| render(word, op, if word.starts_with('/') { &path_segment } else { &verbatim });
+    let words: Vec<String> = words(template)?.iter().map(word).collect::<Result<_, _>>()?;
+    let verbs: Vec<&str> = words.iter().map(String::as_str).collect();
+    match verbs[..] {
+        ["get", path] | ["sync", "get", path] | ["set", path, _] | ["cas", path, _, _] if path.starts_with('/') => {
+            Ok(words)
+        }
+        _ => {
+            Err("it is none of `get /{key}`, `sync get /{key}`, `set /{key} {value}` and `cas /{key} {from} {to}`"
+                .into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::process::Command;
+
+    use duress_core::history::Function;
+
+    use super::*;
+    use crate::test_servers::{Client, Server, block_on};
+
+    const JAR: &str = "/usr/share/java/zookeeper.jar";
+
+    /// A server on its own, whose sessions die of a second's silence.
+    fn server(folder: &Path) -> Server {
+        Server::start(|port| {
+            let config = folder.join("zoo.cfg");
+            let (data, port) = (folder.display(), port.to_string());
+            let lines = format!(
+                "tickTime=50\ndataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
+            );
+            std::fs::write(&config, lines).unwrap();
+            let mut command = Command::new("java");
+            command.args(["-Xmx128m", "-cp", JAR, "org.apache.zookeeper.server.ZooKeeperServerMain"]).arg(config);
+            command
+        })
+    }
+
+    #[duress_testkit::requires("/usr/share/java/zookeeper.jar")]
+    #[test]
+    fn a_real_server_answers() {
+        let folder = tempfile::tempdir().unwrap();
+        let server = server(folder.path());
+        let statements =
+            [("read", "sync get /{key}"), ("write", "set /{key} {value}"), ("cas", "cas /{key} {from} {to}")];
+        block_on(async {
+            // It takes connections a moment before it has ears for them.
+            let mut one = loop {
+                let open = server.open::<Zookeeper>("");
+                if let Ok(Ok(one)) = tokio::time::timeout(Duration::from_secs(1), open).await {
+                    break one;
+                }
+            };
+            // Whatever the server refuses without doing anything.
+            assert_eq!(one.set("/x", "1", ANY).await.unwrap(), Err(NO_NODE));
+            one.create("/x", "1").await.unwrap().unwrap();
+            assert_eq!(one.create("/x", "1").await.unwrap(), Err(NODE_EXISTS));
+            assert_eq!(one.set("/x", "1", 7).await.unwrap(), Err(BAD_VERSION));
+            let client = Client::<Zookeeper>::new(&server, "", "register", &statements);
+            client.check_register().await;
+            // Its session is over by now, and another one begins.
+            tokio::time::sleep(Duration::from_millis(2_500)).await;
+            client.check("write y 6", "ok").await;
+        });
+    }
+
+    #[test]
+    fn statements_are_understood_or_refused() {
+        let op = Op::on(Function::Write, "k", 1);
+        assert_eq!(command("set /a/{key} {value}", &op).unwrap(), ["set", "/a/k", "1"]);
+        for wrong in ["get", "get {key}", "delete /{key}", "set /{key}"] {
+            assert!(command(wrong, &op).unwrap_err().contains("none of"), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Starts a service as the engine would: waits for its dependencies, sets up its container, and executes its command.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use serde::{Deserialize, Serialize};
+
+use super::user::{self, Identity};
+use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts};
+use crate::model::{Condition, Healthcheck, Process};
+
+/// How long a service waits for started dependencies to become ready as well. Compose doesn't wait for that, but many
+/// files rely on the time that it takes to start a container.
+const START_GRACE: Duration = Duration::from_secs(5);
+/// The delay before a restart by the service's `restart` policy.
+const RESTART_DELAY: Duration = Duration::from_millis(500);
+/// Docker's default `healthcheck.timeout`.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// One start of a node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Launch {
+    pub(crate) node: String,
+    /// The number of this start.
+    pub(crate) incarnation: u32,
+    pub(crate) stage: Stage,
+    pub(crate) dependencies: Vec<Dependency>,
+    pub(crate) hostname: String,
+    pub(crate) domain: Option<String>,
+    pub(crate) routes: Routes,
+    /// The node's disk.
+    pub(crate) disk: PathBuf,
+    pub(crate) mounts: Vec<Mounted>,
+    pub(crate) process: Process,
+    pub(crate) healthcheck: Healthcheck,
+    /// Whether another service waits for this one to be healthy. Only then is the image's own health check used.
+    pub(crate) health_required: bool,
+}
+
+/// The purpose of a start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    /// Run the service.
+    #[default]
+    Run,
+    /// Run it again, because of its restart policy.
+    Retry,
+    /// The service has exited with status 0; keep the node idle.
+    Completed { during_workload: bool },
+}
+
+/// A node to wait for.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Dependency {
+    pub(crate) node: String,
+    pub(crate) service: String,
+    pub(crate) condition: Condition,
+}
+
+/// The facts that are needed to run further commands next to a started service.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Context {
+    pub(super) pid: u32,
+    pub(super) user: String,
+    pub(super) working_dir: String,
+    pub(super) environment: Vec<(String, Option<String>)>,
+    /// The health check, if any, and its timeout.
+    pub(super) health: Option<(Vec<String>, Duration)>,
+}
+
+/// The configuration of an image, as the engine's API has it.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Image {
+    entrypoint: Option<Vec<String>>,
+    cmd: Option<Vec<String>>,
+    env: Option<Vec<String>>,
+    user: String,
+    working_dir: String,
+    volumes: Option<BTreeMap<PathBuf, serde_json::Value>>,
+    healthcheck: Option<ImageHealthcheck>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct ImageHealthcheck {
+    test: Vec<String>,
+    /// In nanoseconds; 0 for the default.
+    timeout: u64,
+}
+
+impl Launch {
+    /// Becomes the service's process. `image` is the image's configuration in JSON.
+    pub(crate) fn run(self, image: &str) -> Result<Infallible, String> {
+        let image = serde_json::from_str(image).map_err(|e| format!("can't read the image's configuration: {e}"))?;
+        match self.stage {
+            Stage::Completed { during_workload } => self.idle(during_workload),
+            Stage::Retry => {
+                log("the service exited; its restart policy starts it again");
+                thread::sleep(RESTART_DELAY);
+                self.execute(image)
+            }
+            Stage::Run => self.execute(image),
+        }
+        .map_err(|e| e.to_string())
+    }
+
+    fn idle(&self, during_workload: bool) -> io::Result<Infallible> {
+        if during_workload && Marker::Listened.is_set(&self.node) {
+            // It is a server after all, so its exit is repeated for the harness to report.
+            std::process::exit(0);
+        }
+        if !Marker::Completed.is_set(&self.node) {
+            log("the service has completed");
+            Marker::Ready.set(&self.node)?;
+            Marker::Completed.set(&self.node)?;
+        }
+        loop {
+            // Clock faults are verified by the process reading its clocks.
+            std::hint::black_box((Instant::now(), std::time::SystemTime::now()));
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Waits without a deadline of its own: the harness ends the run after `target.within`.
+    fn wait_for_dependencies(&self) {
+        for Dependency { node, service, condition } in &self.dependencies {
+            let (marker, state) = match condition {
+                Condition::Started => (Marker::Started, "start"),
+                Condition::Healthy => (Marker::Ready, "become healthy"),
+                Condition::Completed => (Marker::Completed, "complete"),
+            };
+            if !marker.is_set(node) {
+                log(&format!("waiting for the service {service} ({node}) to {state}"));
+            }
+            while !marker.is_set(node) {
+                thread::sleep(POLL_INTERVAL);
+            }
+        }
+        let began = Instant::now();
+        while began.elapsed() < START_GRACE && !self.dependencies.iter().all(|other| Marker::Ready.is_set(&other.node))
+        {
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    fn execute(self, image: Image) -> io::Result<Infallible> {
+        let health = self.health(&image)?;
+        let words = arguments(&self.process, &image);
+        let (program, args) = words.split_first().ok_or(io::Error::other("neither service nor image has a command"))?;
+        if !Marker::Started.is_set(&self.node) {
+            self.wait_for_dependencies();
+        }
+        self.configure_host()?;
+        let working_dir = self.process.working_dir.clone().unwrap_or(image.working_dir);
+        let working_dir = if working_dir.starts_with('/') { working_dir } else { format!("/{working_dir}") };
+        let image_volumes = image.volumes.unwrap_or_default().into_keys();
+        mounts::apply(self.mounts, image_volumes, &self.disk, working_dir.as_ref(), self.process.read_only)?;
+
+        let user = self.process.user.unwrap_or(image.user);
+        let identity = Identity::of(&user, &self.process.groups)?;
+        let mut environment = vec![("HOSTNAME".to_owned(), Some(self.hostname))];
+        if !image.env.iter().flatten().any(|variable| variable.starts_with("HOME=")) {
+            environment.push(("HOME".into(), Some(identity.home.clone())));
+        }
+        environment.extend(self.process.environment);
+        let mut command = Command::new(program);
+        set_environment(command.args(args).current_dir(&working_dir), &environment);
+        // The write end is inherited and never written to, so reading blocks forever.
+        let stdin = self.process.stdin_open.then(io::pipe).transpose()?;
+        if let Some((reader, writer)) = &stdin {
+            fcntl(writer.as_fd(), FcntlArg::F_SETFD(FdFlag::empty()))?;
+            command.stdin(reader.try_clone()?);
+        }
+
+        let context = Context { pid: std::process::id(), user, working_dir, environment, health };
+        Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
+        Marker::Started.set(&self.node)?;
+        user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
+        identity.assume()?;
+        Err(failed(format!("run {program}"))(command.exec()))
+    }
+
+    fn configure_host(&self) -> io::Result<()> {
+        nix::unistd::sethostname(&self.hostname).map_err(failed(format!("set the host name {}", self.hostname)))?;
+        self.routes.apply().map_err(failed("assign the static addresses"))?;
+        let domain = self.domain.clone().map(|domain| ("kernel.domainname".to_owned(), domain));
+        for (name, value) in self.process.sysctls.iter().chain(&domain) {
+            fs::write(format!("/proc/sys/{}", name.replace('.', "/")), value).map_err(failed(format!("set {name}")))?;
+        }
+        Ok(())
+    }
+
+    fn health(&self, image: &Image) -> io::Result<Option<(Vec<String>, Duration)>> {
+        let inherited = image.healthcheck.as_ref().filter(|_| self.health_required);
+        let test = self.healthcheck.test.clone().or_else(|| Healthcheck::command(&inherited?.test));
+        let timeout = inherited.map(|check| Duration::from_nanos(check.timeout)).filter(|timeout| !timeout.is_zero());
+        match test.filter(|test| !test.is_empty()) {
+            None if self.health_required => {
+                Err(io::Error::other("another service waits for `service_healthy`, but this one has no health check"))
+            }
+            test => Ok(test.map(|test| (test, self.healthcheck.timeout.or(timeout).unwrap_or(HEALTH_TIMEOUT)))),
+        }
+    }
+}
+
+pub(super) fn set_environment(command: &mut Command, environment: &[(String, Option<String>)]) {
+    for (name, value) in environment {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+}
+
+/// The program and its arguments. A service's own entry point also discards the image's command.
+fn arguments(process: &Process, image: &Image) -> Vec<String> {
+    let entrypoint = process.entrypoint.as_ref().or(image.entrypoint.as_ref());
+    let command = process.command.as_ref().or(image.cmd.as_ref().filter(|_| process.entrypoint.is_none()));
+    // `entrypoint: [""]` is the engine's way to clear it.
+    entrypoint.filter(|words| **words != [""]).into_iter().chain(command).flatten().cloned().collect()
+}
+
+/// Writes a line to the node's log, if that is possible.
+fn log(message: &str) {
+    let _ = writeln!(io::stderr(), "duress: {message}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_service_overrides_the_command_of_its_image() {
+        let words = |text: &str| Some(text.split(' ').map(String::from).collect::<Vec<_>>());
+        let image = Image { entrypoint: words("start -v"), cmd: words("all"), ..Image::default() };
+        let run =
+            |entrypoint, command| arguments(&Process { entrypoint, command, ..Process::default() }, &image).join(" ");
+        assert_eq!(run(None, None), "start -v all");
+        assert_eq!(run(None, words("one two")), "start -v one two");
+        assert_eq!(run(words("other"), None), "other");
+        assert_eq!(run(words("other"), words("one")), "other one");
+        assert_eq!(run(words(""), words("one")), "one");
+    }
+}

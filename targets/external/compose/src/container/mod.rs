@@ -1,0 +1,70 @@
+//! The code that runs inside a node's container.
+//!
+//! A [`Launch`] becomes the service's process; a [`Watch`] runs beside it until the service is ready. Containers
+//! coordinate their start through marker files on a volume that all of them mount, which no fault applies to.
+
+mod launch;
+mod mounts;
+mod routes;
+mod user;
+mod watch;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+pub(crate) use launch::{Dependency, Launch, Stage};
+pub(crate) use mounts::{Backing, Mounted, Seed, add_host_names, disk_name};
+pub(crate) use routes::Routes;
+pub(crate) use watch::{Readiness, Watch};
+
+/// The volume that the container back end mounts into all containers of a run.
+pub(crate) const SHARED: &str = "/.duress/shared";
+/// How often markers and ports are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// A step in the start of a node. Once set, a marker stays set for the whole run.
+#[derive(Clone, Copy, Debug)]
+enum Marker {
+    /// Its process has been started.
+    Started,
+    /// It has passed its health check, or opened its port.
+    Ready,
+    /// It had a listening socket when it became ready, so it is a server.
+    Listened,
+    /// It has exited with status 0.
+    Completed,
+    /// Holds the [`launch::Context`] of the start with this number.
+    Context(u32),
+}
+
+impl Marker {
+    fn path(self, node: &str) -> PathBuf {
+        // No volume has a `+` at the start of its name.
+        let name = match self {
+            Marker::Context(start) => format!("+{node}.context-{start}"),
+            other => format!("+{node}.{other:?}").to_lowercase(),
+        };
+        Path::new(SHARED).join(name)
+    }
+
+    fn is_set(self, node: &str) -> bool {
+        self.path(node).exists()
+    }
+
+    fn set(self, node: &str) -> io::Result<()> {
+        self.write(node, &[])
+    }
+
+    /// Sets the marker atomically.
+    fn write(self, node: &str, content: &[u8]) -> io::Result<()> {
+        let partial = Path::new(SHARED).join(format!("+{node}.partial-{}", std::process::id()));
+        fs::write(&partial, content)?;
+        fs::rename(partial, self.path(node))
+    }
+}
+
+/// Adds the failed action to an error.
+fn failed<E: Into<io::Error>>(action: impl std::fmt::Display) -> impl FnOnce(E) -> io::Error {
+    move |error| io::Error::other(format!("can't {action}: {}", error.into()))
+}

@@ -1,0 +1,216 @@
+//! Creates a node's volumes and mounts them, in a mount namespace that ends with the service's process.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::statvfs::statvfs;
+use serde::{Deserialize, Serialize};
+
+use super::{SHARED, failed};
+
+const HOSTS: &str = "/etc/hosts";
+const NONE: Option<&str> = None;
+
+/// One mount, with its storage decided.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Mounted {
+    pub(crate) target: PathBuf,
+    pub(crate) read_only: bool,
+    pub(crate) backing: Backing,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Backing {
+    /// A tmpfs with these options.
+    Tmpfs(Vec<String>),
+    /// The content of an archive, unpacked where no disk fault applies.
+    Private(PathBuf),
+    /// `subpath` of a directory on the node's disk or on the shared volume.
+    Directory { path: PathBuf, subpath: PathBuf, seed: Seed },
+}
+
+/// The initial content of a directory.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Seed {
+    Empty,
+    /// The image's files at the mount's target.
+    Image,
+    Archive(PathBuf),
+}
+
+impl Seed {
+    /// The name of the top entry of an archive.
+    pub(crate) const ARCHIVE_ROOT: &str = "root";
+}
+
+/// The directory of an anonymous volume on the node's disk. It can't collide with the name of a volume.
+pub(crate) fn disk_name(target: &Path) -> String {
+    target.to_string_lossy().replace('/', "+")
+}
+
+/// Moves this process into a mount namespace of its own, in which `/etc/hosts` can be replaced.
+fn enter_namespace() -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).map_err(failed("create a mount namespace"))?;
+    mount(NONE, "/", NONE, MsFlags::MS_PRIVATE | MsFlags::MS_REC, NONE).map_err(failed("make the mounts private"))?;
+    // The harness's hosts file is unlinked, and nothing can be mounted over such a file. It may be absent.
+    let _ = umount2(HOSTS, MntFlags::MNT_DETACH);
+    Ok(())
+}
+
+/// Puts `lines` at the top of `/etc/hosts`, for this process and its children only.
+pub(crate) fn add_host_names(lines: &str) -> io::Result<()> {
+    let text = [lines.as_bytes(), &fs::read(HOSTS)?].concat();
+    enter_namespace()?;
+    let (descriptor, path) = nix::unistd::mkstemp(&std::env::temp_dir().join("duress-hosts-XXXXXX"))?;
+    let mounted = io::Write::write_all(&mut File::from(descriptor), &text)
+        .and_then(|()| Ok(mount(Some(&path), HOSTS, NONE, MsFlags::MS_BIND, NONE)?));
+    fs::remove_file(path).and(mounted)
+}
+
+/// Mounts a service's storage and the remaining volumes of its image, and creates its working directory.
+pub(super) fn apply(
+    mut mounts: Vec<Mounted>,
+    image_volumes: impl Iterator<Item = PathBuf>,
+    disk: &Path,
+    working_dir: &Path,
+    read_only_root: bool,
+) -> io::Result<()> {
+    enter_namespace()?;
+    for target in image_volumes.map(|target| Path::new("/").join(target).components().collect::<PathBuf>()) {
+        if mounts.iter().all(|mount| mount.target != target) {
+            let backing =
+                Backing::Directory { path: disk.join(disk_name(&target)), subpath: "".into(), seed: Seed::Image };
+            mounts.push(Mounted { target, read_only: false, backing });
+        }
+    }
+    // Parents come first. All sources are opened before any is mounted, because a mount may hide later ones.
+    mounts.sort_by(|a, b| a.target.cmp(&b.target));
+    let open = |mount: &Mounted| mount.open().map_err(failed(format!("prepare {}", mount.target.display())));
+    let sources = mounts.iter().map(open).collect::<io::Result<Vec<_>>>()?;
+    for (mount, source) in mounts.iter().zip(sources) {
+        mount.attach(source).map_err(failed(format!("mount {}", mount.target.display())))?;
+    }
+    fs::create_dir_all(working_dir).map_err(failed(format!("create {}", working_dir.display())))?;
+    let read_only = mounts.iter().filter(|mount| mount.read_only).map(|mount| mount.target.as_path());
+    for target in read_only.chain(read_only_root.then_some(Path::new("/"))) {
+        // In a user namespace, a remount must repeat these flags. statvfs(3) uses the same bits for them.
+        let kept = MsFlags::from_bits_truncate(statvfs(target)?.flags().bits())
+            & (MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC);
+        let flags = kept | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
+        mount(NONE, target, NONE, flags, NONE).map_err(failed(format!("make {} read-only", target.display())))?;
+    }
+    Ok(())
+}
+
+impl Mounted {
+    /// Creates the storage unless it exists, and opens it. A tmpfs has none.
+    fn open(&self) -> io::Result<Option<File>> {
+        let (path, subpath, seed) = match &self.backing {
+            Backing::Tmpfs(_) => return Ok(None),
+            Backing::Private(archive) => return File::open(unpack(archive)?).map(Some),
+            Backing::Directory { path, subpath, seed } => (path, subpath, seed),
+        };
+        // Containers start concurrently. The lock is released when the file is closed.
+        let lock = path.starts_with(SHARED).then(|| File::open(SHARED)).transpose()?;
+        lock.as_ref().map_or(Ok(()), File::lock)?;
+        // Like the engine, fill a shared volume from the image of any container that finds it empty.
+        let is_unused =
+            || Ok::<_, io::Error>(lock.is_some() && *seed == Seed::Image && fs::read_dir(path)?.next().is_none());
+        if !path.exists() || is_unused()? {
+            match seed {
+                Seed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
+                Seed::Archive(archive) => copy(&unpack(archive)?, path)?,
+                _ => fs::create_dir_all(path)?,
+            }
+            path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
+        }
+        let source = path.join(subpath);
+        if !source.exists() {
+            fs::create_dir_all(&source)?;
+        }
+        File::open(source).map(Some)
+    }
+
+    fn attach(&self, source: Option<File>) -> io::Result<()> {
+        let is_file = source.as_ref().map(File::metadata).transpose()?.is_some_and(|metadata| metadata.is_file());
+        if !is_file {
+            fs::create_dir_all(&self.target)?;
+        } else if !self.target.exists() {
+            self.target.parent().map_or(Ok(()), fs::create_dir_all)?;
+            File::create(&self.target)?;
+        }
+        if let Backing::Tmpfs(options) = &self.backing {
+            let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+            flags.set(MsFlags::MS_NOEXEC, !options.iter().any(|option| option == "exec"));
+            let data: Vec<&str> = options.iter().map(String::as_str).filter(|option| option.contains('=')).collect();
+            mount(Some("tmpfs"), &self.target, Some("tmpfs"), flags, Some(data.join(",").as_str()))?;
+        } else if let Some(source) = source {
+            let source = format!("/proc/self/fd/{}", source.as_raw_fd());
+            mount(Some(source.as_str()), &self.target, NONE, MsFlags::MS_BIND, NONE)?;
+        }
+        Ok(())
+    }
+}
+
+/// Unpacks an archive next to itself, unless an earlier start has. Returns its top entry.
+fn unpack(archive: &Path) -> io::Result<PathBuf> {
+    let directory = archive.with_extension("");
+    if !directory.exists() {
+        let mut archive = tar::Archive::new(io::BufReader::new(File::open(archive)?));
+        archive.set_preserve_permissions(true);
+        archive.set_preserve_ownerships(true);
+        archive.unpack(&directory)?;
+    }
+    Ok(directory.join(Seed::ARCHIVE_ROOT))
+}
+
+/// Copies a tree with its owners and modes, and makes the copy durable. Sockets and devices are left out.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let metadata = from.symlink_metadata()?;
+    if metadata.is_symlink() {
+        return symlink(fs::read_link(from)?, to);
+    } else if metadata.is_dir() {
+        fs::create_dir_all(to)?;
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            copy(&entry.path(), &to.join(entry.file_name()))?;
+        }
+    } else if metadata.is_file() {
+        fs::copy(from, to)?;
+    } else {
+        return Ok(());
+    }
+    lchown(to, Some(metadata.uid()), Some(metadata.gid()))?;
+    fs::set_permissions(to, metadata.permissions())?;
+    File::open(to)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn a_new_volume_starts_with_the_files_of_the_image_and_is_filled_only_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let (target, path) = (directory.path().join("image"), directory.path().join("volume"));
+        fs::create_dir_all(target.join("a/b")).unwrap();
+        fs::write(target.join("a/file"), "text").unwrap();
+        fs::set_permissions(target.join("a"), fs::Permissions::from_mode(0o700)).unwrap();
+        symlink("a/file", target.join("link")).unwrap();
+        let backing = Backing::Directory { path: path.clone(), subpath: "".into(), seed: Seed::Image };
+        let mount = Mounted { target, read_only: false, backing };
+        mount.open().unwrap();
+        assert_eq!(fs::read_to_string(path.join("link")).unwrap(), "text");
+        assert_eq!(path.join("a").metadata().unwrap().mode() & 0o777, 0o700);
+        fs::remove_dir(path.join("a/b")).unwrap();
+        mount.open().unwrap();
+        assert!(!path.join("a/b").exists());
+    }
+}

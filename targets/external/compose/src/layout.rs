@@ -1,0 +1,170 @@
+//! Assigns the containers of a project to nodes: `n1`, `n2`, … for the services that clients use, then all others.
+
+use duress_clients::placeholders::SERVING;
+use duress_clients::settings::{self, Filled};
+use duress_core::history::Host;
+use duress_core::plugin::{Group, Opts, Problem, Value};
+use smol_str::SmolStr;
+
+use crate::container::Dependency;
+use crate::model::{Condition, Project, Restart, Service};
+use crate::resolve::{self, invalid};
+
+/// The limit on containers, which is that of a real cluster.
+const MAX_NODES: usize = 32;
+
+/// The nodes of a project.
+pub(crate) struct Layout {
+    pub(crate) project_name: String,
+    pub(crate) project: Project,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) groups: Vec<Group>,
+    /// The target's options, with `port` defaulted to that of the first node.
+    pub(crate) options: Opts,
+}
+
+/// One container.
+pub(crate) struct Node {
+    pub(crate) name: Host,
+    /// An index into the project's services.
+    pub(crate) service: usize,
+    /// Its number among the replicas of its service, starting at 1.
+    pub(crate) replica: u16,
+    /// Whether clients use it.
+    pub(crate) serves: bool,
+    /// The port that clients use.
+    pub(crate) port: Option<u16>,
+    pub(crate) lifetime: Lifetime,
+}
+
+/// Whether a service is expected to exit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Lifetime {
+    /// It runs until it is stopped.
+    Server,
+    /// It must exit with status 0 before the workload starts.
+    Job,
+    /// The file doesn't say: it has no ports and is not restarted after success. It may exit with status 0.
+    Unknown,
+}
+
+impl Layout {
+    pub(crate) fn of(options: &Opts) -> Filled<Layout> {
+        let Some(text) = options.maybe_text("file") else {
+            let problem = Problem::new(&["file"], "a compose target needs `file`: the Compose file");
+            return Err(problem.suggest("write it like `file: compose.yaml`"));
+        };
+        let (project_name, project) = resolve::project(text)?;
+        let services = &project.services;
+        let mut jobs = named(options, "jobs", services)?;
+        jobs.extend((0..services.len()).filter(|at| is_awaited(services, &services[*at], Condition::Completed)));
+        let mut serving = named(options, "asks", services)?;
+        if let Some(job) = serving.iter().find(|at| jobs.contains(at)) {
+            return Err(Problem::new(&["asks"], format!("clients can't use `{}`: it is a job", services[*job].name)));
+        } else if serving.is_empty() {
+            serving.extend(
+                (0..services.len()).filter(|at| !services[*at].network.published.is_empty() && !jobs.contains(at)),
+            );
+        }
+        serving.retain(|at| services[*at].replicas > 0);
+        let Some(first) = serving.first() else {
+            if !project.report.errors.is_empty() {
+                return Err(invalid(project.report.errors.join("\n")));
+            }
+            let problem = Problem::new(&["asks"], "no running service publishes a port, so clients have none to use");
+            return Err(problem.suggest("name the services, as in `asks: [web]`"));
+        };
+        let count: usize = services.iter().map(|service| usize::from(service.replicas)).sum();
+        if count > MAX_NODES {
+            return Err(invalid(format!("the project has {count} containers; at most {MAX_NODES} are allowed")));
+        }
+        let given_port = settings::port(options);
+        let first_port = given_port.or(services[*first].network.ports().next());
+        let mut options = options.clone();
+        options.set("port", first_port.map_or(Value::Nothing, |port| Value::Integer(port.into())))?;
+
+        let mut groups: Vec<(Group, Vec<Node>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
+        for at in serving.iter().copied().chain((0..services.len()).filter(|at| !serving.contains(at))) {
+            let (service, serves) = (&services[at], serving.contains(&at));
+            let prefix = SmolStr::from(if serves { SERVING.into() } else { group_name(&service.name) });
+            let known = groups.iter().position(|(group, _)| group.prefix == prefix).unwrap_or_else(|| {
+                let group =
+                    Group { name: prefix.clone(), prefix: prefix.clone(), count: 0, serves: false, option: None };
+                groups.push((group, Vec::new()));
+                groups.len() - 1
+            });
+            let own_port = service.network.ports().next();
+            let shares_port = given_port.is_some() || service.network.ports().any(|port| Some(port) == first_port);
+            let port = if shares_port { first_port } else { own_port.or(first_port) }.filter(|_| serves);
+            let lifetime = match jobs.contains(&at) {
+                true => Lifetime::Job,
+                false if serves || own_port.is_some() || service.restart == Restart::Always => Lifetime::Server,
+                false => Lifetime::Unknown,
+            };
+            let (group, nodes) = &mut groups[known];
+            for replica in 1..=service.replicas {
+                group.count += 1;
+                let name = format!("{prefix}{}", group.count).into();
+                nodes.push(Node { name, service: at, replica, serves, port, lifetime });
+            }
+        }
+        let (groups, nodes): (Vec<_>, Vec<_>) = groups.into_iter().filter(|(group, _)| group.count > 0).unzip();
+        Ok(Layout { project_name, project, nodes: nodes.into_iter().flatten().collect(), groups, options })
+    }
+
+    /// The layout of a project that has no invalid or unsupported key.
+    pub(crate) fn runnable(options: &Opts) -> Result<Layout, String> {
+        let layout = Layout::of(options).map_err(|problem| problem.message)?;
+        if layout.project.report.errors.is_empty() { Ok(layout) } else { Err(layout.project.report.errors.join("\n")) }
+    }
+
+    pub(crate) fn service(&self, node: usize) -> &Service {
+        &self.project.services[self.nodes[node].service]
+    }
+
+    /// The nodes that a node waits for before its first start.
+    pub(crate) fn dependencies(&self, node: usize) -> Vec<Dependency> {
+        let mut all = Vec::new();
+        for dependency in &self.service(node).depends_on {
+            for other in
+                self.nodes.iter().filter(|other| self.project.services[other.service].name == dependency.service)
+            {
+                let (node, service) = (other.name.to_string(), dependency.service.clone());
+                all.push(Dependency { node, service, condition: dependency.condition });
+            }
+        }
+        all
+    }
+
+    /// Whether another service waits for this node to be healthy.
+    pub(crate) fn health_required(&self, node: usize) -> bool {
+        is_awaited(&self.project.services, self.service(node), Condition::Healthy)
+    }
+}
+
+fn is_awaited(services: &[Service], service: &Service, condition: Condition) -> bool {
+    let mut dependencies = services.iter().flat_map(|other| &other.depends_on);
+    dependencies.any(|dependency| dependency.service == service.name && dependency.condition == condition)
+}
+
+/// The indexes of the services that an option names, without repeats.
+fn named(options: &Opts, option: &str, services: &[Service]) -> Filled<Vec<usize>> {
+    let mut indexes = Vec::new();
+    for (at, name) in options.words(option).iter().enumerate() {
+        let Some(index) = services.iter().position(|service| service.name == *name) else {
+            let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
+            let problem = Problem::at(format!("{option}.{at}"), format!("there is no service {name:?}"));
+            return Err(problem.suggest(format!("there are {}", names.join(", "))));
+        };
+        indexes.extend(Some(index).filter(|index| !indexes.contains(index)));
+    }
+    Ok(indexes)
+}
+
+/// The group of a service that clients don't use: the letters of its name, so that `proxy1` and `proxy2` form one group.
+fn group_name(service: &str) -> String {
+    let letters: String = service.chars().filter(char::is_ascii_alphabetic).take(12).collect();
+    let name = letters.to_ascii_lowercase();
+    // One-letter prefixes are taken by serving nodes and client hosts.
+    if name.len() < 2 { format!("service{name}") } else { name }
+}

@@ -1,0 +1,226 @@
+//! Variable interpolation (`${NAME:-default}`) and the `.env` file format, as the Compose specification defines them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::yaml::{Node, Result, Value, shorten};
+
+pub(crate) type Variables = BTreeMap<String, String>;
+
+/// How deeply `${A:-${B:-…}}` may nest.
+const MAX_NESTING: usize = 32;
+/// The total size of all substituted values in a project.
+const MAX_SUBSTITUTED_BYTES: usize = 4 << 20;
+
+/// Interpolates the strings of one project.
+#[derive(Default)]
+pub(super) struct Interpolator {
+    /// Variables that were used without being set and without a default.
+    pub(super) unset: RefCell<BTreeSet<String>>,
+    substituted: Cell<usize>,
+}
+
+type Lookup<'a> = &'a dyn Fn(&str) -> Option<&'a String>;
+
+impl Interpolator {
+    /// Interpolates every string value below `node`, which is at `path`. Keys are left alone.
+    pub(super) fn tree(&self, node: &mut Node, path: &str, variables: &Variables) -> Result<()> {
+        if let Some(text) = node.as_text() {
+            let expanded = self.expand(text, &|name| variables.get(name), 0);
+            node.value = Value::Text(expanded.map_err(|message| node.error(path, message))?);
+        }
+        node.items_mut().iter_mut().try_for_each(|item| self.tree(item, path, variables))?;
+        node.entries_mut().iter_mut().try_for_each(|(key, value)| {
+            let key = shorten(key, 60);
+            self.tree(value, &if path.is_empty() { key } else { format!("{path}.{key}") }, variables)
+        })
+    }
+
+    fn expand(&self, text: &str, lookup: Lookup<'_>, depth: usize) -> Result<String> {
+        if depth > MAX_NESTING {
+            return Err(format!("variables are nested more than {MAX_NESTING} levels deep"));
+        }
+        let (mut expanded, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once('$') {
+            expanded += before;
+            let (expression, after) = match after.strip_prefix('{') {
+                Some(inner) => {
+                    let end = closing_brace(inner).ok_or("`${` has no closing brace; write `$$` for a dollar sign")?;
+                    (&inner[..end], &inner[end + 1..])
+                }
+                None if name_length(after) == 0 => {
+                    expanded.push('$');
+                    rest = after.strip_prefix('$').unwrap_or(after);
+                    continue;
+                }
+                None => after.split_at(name_length(after)),
+            };
+            let value = self.evaluate(expression, lookup, depth)?;
+            self.substituted.set(self.substituted.get() + value.len());
+            if self.substituted.get() > MAX_SUBSTITUTED_BYTES {
+                return Err(format!("variables expand to more than {} MiB", MAX_SUBSTITUTED_BYTES >> 20));
+            }
+            expanded += &value;
+            rest = after;
+        }
+        Ok(expanded + rest)
+    }
+
+    /// Evaluates the text between `${` and `}`.
+    fn evaluate(&self, expression: &str, lookup: Lookup<'_>, depth: usize) -> Result<String> {
+        let (name, modifier) = expression.split_at(name_length(expression));
+        let operation = modifier.strip_prefix(':');
+        let value = lookup(name).filter(|value| operation.is_none() || !value.is_empty()).cloned();
+        let mut operation = operation.unwrap_or(modifier).chars();
+        let operator = operation.next();
+        let argument = || self.expand(operation.as_str(), lookup, depth + 1);
+        let invalid = || format!("`${{{expression}}}` is not a valid variable; write `$$` for a dollar sign");
+        match (operator, value) {
+            _ if name.is_empty() || modifier == ":" => Err(invalid()),
+            (None | Some('-' | '?'), Some(value)) => Ok(value),
+            (None, None) => {
+                self.unset.borrow_mut().insert(name.into());
+                Ok(String::new())
+            }
+            (Some('-'), None) | (Some('+'), Some(_)) => argument(),
+            (Some('+'), None) => Ok(String::new()),
+            (Some('?'), None) => Err(format!("the required variable {name} is not set: {}", argument()?)),
+            _ => Err(invalid()),
+        }
+    }
+
+    /// Adds the assignments of an environment file to `into`. References resolve to `outer` first, then to `into`.
+    /// With `raw`, values are taken literally, including quotes.
+    pub(super) fn env_file(
+        &self,
+        name: &str,
+        text: &str,
+        raw: bool,
+        outer: &Variables,
+        into: &mut Variables,
+    ) -> Result<()> {
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let mut rest = text.trim_start();
+        while !rest.is_empty() {
+            let start = text.len() - rest.len();
+            let fail = |message: String| {
+                format!("{name}:{}: {}", text[..start].matches('\n').count() + 1, shorten(&message, 300))
+            };
+            let (line, mut next) = rest.split_once('\n').unwrap_or((rest, ""));
+            if !line.starts_with('#') {
+                let separator = line.find(['=', ':']);
+                let key = line[..separator.unwrap_or(line.len())].trim_end();
+                let key = key.strip_prefix("export").filter(|key| key.starts_with([' ', '\t'])).map_or(key, str::trim);
+                if key.is_empty() || !key.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
+                    return Err(fail(format!("`{key}` is not a variable name")));
+                }
+                let value = match separator {
+                    None => outer.get(key).cloned(),
+                    Some(at) if raw => Some(line[at + 1..].to_owned()),
+                    Some(at) => {
+                        let template;
+                        (template, next) = env_value(&rest[at + 1..]).map_err(fail)?;
+                        let lookup = |name: &str| outer.get(name).or_else(|| into.get(name));
+                        Some(self.expand(&template, &lookup, 0).map_err(fail)?)
+                    }
+                };
+                into.extend(value.map(|value| (key.to_owned(), value)));
+            }
+            rest = next.trim_start();
+        }
+        Ok(())
+    }
+}
+
+/// Reads the value at the start of `text`, as a template to interpolate. Also returns the text after it.
+fn env_value(text: &str) -> Result<(String, &str)> {
+    let text = text.trim_start_matches([' ', '\t']);
+    let mut chars = text.chars();
+    let Some(quote @ ('"' | '\'')) = chars.next() else {
+        let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
+        return Ok((line.split(" #").next().unwrap_or_default().trim_end().to_owned(), rest));
+    };
+    let mut value = String::new();
+    while let Some(c) = chars.next() {
+        match c {
+            _ if c == quote => return Ok((value, chars.as_str())),
+            '$' if quote == '\'' => value += "$$",
+            '\\' => match (quote, chars.next()) {
+                (_, Some(next)) if next == quote => value.push(quote),
+                ('"', Some('n')) => value.push('\n'),
+                ('"', Some('r')) => value.push('\r'),
+                ('"', Some('t')) => value.push('\t'),
+                ('"', Some('\\')) => value.push('\\'),
+                ('"', Some('$')) => value += "$$",
+                (_, Some('$')) => value += "\\$$",
+                (_, next) => value.extend(std::iter::once('\\').chain(next)),
+            },
+            _ => value.push(c),
+        }
+    }
+    Err(format!("the closing {quote} is missing"))
+}
+
+/// The length of the variable name that `text` starts with.
+fn name_length(text: &str) -> usize {
+    if text.starts_with(|c: char| c.is_ascii_digit()) {
+        return 0;
+    }
+    text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
+}
+
+/// The index of the `}` that closes a brace opened just before `text`.
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut depth = 1;
+    text.bytes().position(|byte| {
+        depth += i32::from(byte == b'{') - i32::from(byte == b'}');
+        depth == 0
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variables(pairs: &[(&str, &str)]) -> Variables {
+        pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+    }
+
+    #[test]
+    fn every_form_of_interpolation() {
+        let (set, interpolator) = (variables(&[("A", "a"), ("EMPTY", "")]), Interpolator::default());
+        let expand = |text: &str| interpolator.expand(text, &|name| set.get(name), 0);
+        for (text, expected) in [
+            ("$A-${A}b $$A $$$A", "a-ab $A $a"),
+            ("${EMPTY:-x} ${EMPTY-x} ${NO-x} ${A:-x}", "x  x a"),
+            ("${A:+x} ${EMPTY:+x} ${EMPTY+x} ${NO+x}", "x  x "),
+            ("${NO:-${NO:-$A}} ${NO:-{\"k\": 1}} ${EMPTY?}", "a {\"k\": 1} "),
+            ("5$ $1 $(date) [$MISSING] $", "5$ $1 $(date) [] $"),
+        ] {
+            assert_eq!(expand(text).as_deref(), Ok(expected), "{text}");
+        }
+        assert_eq!(*interpolator.unset.borrow(), BTreeSet::from(["MISSING".to_owned()]));
+        for text in ["${EMPTY:?why}", "${NO?}", "${A", "${}", "${A/b/c}", "${A:}", &"${N:-".repeat(99)] {
+            assert!(expand(text).is_err(), "{text}");
+        }
+        assert!(expand(&("${N:-".repeat(99) + &"}".repeat(99))).unwrap_err().contains("nested"));
+    }
+
+    #[test]
+    fn environment_files() {
+        let text = "\u{feff}# note\r\nexport A = one # note\r\nB=x#y\nC=\"$A\\t\\\"\\$A\" # note\nD='$A\\t\\''\n\n\
+                    E=\"two\nlines\"\nF: $OUTER\nG=\nOUTER\nUNSET\n";
+        let (outer, mut read) = (variables(&[("OUTER", "o")]), Variables::new());
+        let interpolator = Interpolator::default();
+        interpolator.env_file(".env", text, false, &outer, &mut read).unwrap();
+        let expected = [("A", "one"), ("B", "x#y"), ("C", "one\t\"$A"), ("D", "$A\\t'"), ("E", "two\nlines")];
+        assert_eq!(read, variables(&[&expected[..], &[("F", "o"), ("G", ""), ("OUTER", "o")]].concat()));
+        interpolator.env_file(".env", "A=\"$B\" #", true, &outer, &mut read).unwrap();
+        assert_eq!(read["A"], "\"$B\" #");
+        let doubling = format!("A=x\n{}", "A=$A$A\n".repeat(64));
+        for (text, start) in [("A=1\n\nnot a name=2", ".env:3: "), ("A='open", ".env:1: "), (&doubling, ".env:22: ")] {
+            let error = interpolator.env_file(".env", text, false, &outer, &mut read).unwrap_err();
+            assert!(error.starts_with(start), "{error}");
+        }
+    }
+}

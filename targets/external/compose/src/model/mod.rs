@@ -1,0 +1,118 @@
+//! The typed model of a loaded Compose project. Every key is honoured, reported as having no effect, or refused.
+
+mod build;
+mod cross_service;
+mod limits;
+mod mounts;
+mod network;
+mod service;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use mounts::{Mount, Source};
+pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service};
+
+use crate::field::Field;
+use crate::load::UNSET_VARIABLES;
+use crate::yaml::{Node, Result};
+
+/// Reading stops after this many errors; locating each one parses its file again.
+const MAX_ERRORS: usize = 10;
+
+/// The active services of a project, in the order of its files.
+#[derive(Debug, Default)]
+pub(crate) struct Project {
+    pub(crate) services: Vec<Service>,
+    pub(crate) report: Report,
+}
+
+/// The findings of reading a project.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    /// Invalid and unsupported keys. A project with errors can't run.
+    pub(crate) errors: Vec<String>,
+    /// Keys that were accepted without effect.
+    ignored: BTreeSet<String>,
+    /// Differences from Docker Compose, each with the services that it concerns.
+    differences: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Report {
+    fn check(&mut self, read: impl FnOnce(&mut Report) -> Result<()>) {
+        if self.errors.len() < MAX_ERRORS
+            && let Err(error) = read(self)
+        {
+            self.errors.push(error);
+        }
+    }
+
+    fn ignore(&mut self, key: &str) {
+        self.ignored.insert(key.into());
+    }
+
+    fn differs(&mut self, service: &str, difference: &str) {
+        self.differences.entry(difference.into()).or_default().insert(service.into());
+    }
+
+    /// One line for each difference, and one for all keys without effect.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
+        let mut lines: Vec<_> =
+            self.differences.iter().map(|(text, names)| format!("{text}: {}", list(names))).collect();
+        if !self.ignored.is_empty() {
+            lines.push(format!("Compose keys without effect in a test: {}", list(&self.ignored)));
+        }
+        lines
+    }
+}
+
+impl Project {
+    /// Reads a [loaded](super::load::load) document. Errors are collected in the report.
+    pub(crate) fn read(document: &Node) -> Project {
+        let (root, mut report, mut services) = (Field::root(document), Report::default(), Vec::new());
+        report.check(|_| {
+            root.allow(&["name", "version", "services", "volumes", "networks", "configs", "secrets", "models"])
+        });
+        report.check(|report| {
+            for name in root.at(UNSET_VARIABLES).texts()? {
+                report.differs(&super::yaml::shorten(&name, 60), "variables that are not set and read as empty");
+            }
+            let fields = root.at("services").map()?;
+            if fields.is_empty() {
+                return Err(root.error("the file has no active `services`"));
+            }
+            services = fields.iter().map(|(name, field)| Service::read(name, field, &root, report)).collect();
+            Ok(())
+        });
+        report.check(|_| check_dependencies(&mut services, &root));
+        report.check(|_| cross_service::inherit_mounts(&mut services, &root));
+        report.check(|report| cross_service::check_networks(&services, &root, report));
+        Project { services, report }
+    }
+}
+
+/// Drops optional dependencies on absent services, and refuses required ones and cycles.
+fn check_dependencies(services: &mut [Service], root: &Field<'_>) -> Result<()> {
+    let replicas: BTreeMap<String, u16> = services.iter().map(|s| (s.name.clone(), s.replicas)).collect();
+    for service in services.iter_mut() {
+        if let Some(missing) = service.depends_on.iter().find(|d| d.required && !replicas.contains_key(&d.service)) {
+            let message = format!("depends on `{}`, which is undefined or in an inactive profile", missing.service);
+            return Err(root.at("services").at(&service.name).error(message));
+        }
+        service.depends_on.retain(|dependency| replicas.get(&dependency.service).is_some_and(|count| *count > 0));
+    }
+    // Kahn's algorithm: the services that remain are in a cycle, or wait for one.
+    let mut waiting: Vec<&Service> = services.iter().collect();
+    loop {
+        let names: BTreeSet<&str> = waiting.iter().map(|service| service.name.as_str()).collect();
+        waiting.retain(|service| service.depends_on.iter().any(|dependency| names.contains(&*dependency.service)));
+        match waiting.first() {
+            None => return Ok(()),
+            Some(first) if waiting.len() == names.len() => {
+                let message = format!("dependency cycle among {}", names.into_iter().collect::<Vec<_>>().join(", "));
+                return Err(root.at("services").at(&first.name).error(message));
+            }
+            Some(_) => {}
+        }
+    }
+}

@@ -1,0 +1,352 @@
+//! Reads one service. The `match` in [`Service::read_key`] decides the fate of every service-level key.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use serde::{Deserialize, Serialize};
+
+use super::network::Networking;
+use super::{Mount, Report, build, limits, mounts};
+use crate::field::{Field, is_name};
+use crate::shell_words;
+use crate::yaml::Result;
+
+/// One service of a project.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Service {
+    pub(crate) name: String,
+    pub(crate) image: String,
+    /// The arguments of `docker build`; empty if the image is not built.
+    pub(crate) build: Vec<String>,
+    /// Options that the container engine applies, by the names of their `docker run` flags.
+    pub(crate) engine_options: BTreeMap<String, String>,
+    pub(crate) replicas: u16,
+    pub(crate) process: Process,
+    pub(crate) network: Networking,
+    pub(crate) mounts: Vec<Mount>,
+    /// Services whose volumes are mounted too, and whether read-only. Empty once the project is read.
+    pub(super) volumes_from: Vec<(String, bool)>,
+    pub(crate) healthcheck: Healthcheck,
+    pub(crate) post_start: Vec<Hook>,
+    pub(crate) depends_on: Vec<Dependency>,
+    pub(crate) restart: Restart,
+    pub(crate) stop_signal: Option<Signal>,
+    pub(crate) stop_grace_period: Option<Duration>,
+}
+
+/// How a service's process is started. Unset values come from the image.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Process {
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) command: Option<Vec<String>>,
+    pub(crate) user: Option<String>,
+    pub(crate) groups: Vec<String>,
+    pub(crate) working_dir: Option<String>,
+    /// A variable without a value is removed from the image's environment.
+    pub(crate) environment: Vec<(String, Option<String>)>,
+    pub(crate) sysctls: Vec<(String, String)>,
+    /// Capabilities by their numbers.
+    pub(crate) dropped_capabilities: Vec<u8>,
+    pub(crate) no_new_privileges: bool,
+    pub(crate) read_only: bool,
+    pub(crate) stdin_open: bool,
+}
+
+/// A service's `healthcheck`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Healthcheck {
+    /// The command. `None` stands for the image's; an empty one means that the check is disabled.
+    pub(crate) test: Option<Vec<String>>,
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// A command that runs in a started container.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Hook {
+    pub(crate) command: Vec<String>,
+    pub(crate) user: Option<String>,
+    pub(crate) working_dir: Option<String>,
+    pub(crate) environment: Vec<(String, Option<String>)>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Dependency {
+    pub(crate) service: String,
+    pub(crate) condition: Condition,
+    pub(super) required: bool,
+}
+
+/// The state that a dependency must reach.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
+
+/// A restart policy.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum Restart {
+    #[default]
+    No,
+    /// With the limit on restarts, if there is one.
+    OnFailure(Option<u32>),
+    Always,
+}
+
+/// The keys that are honoured, for suggestions after a typo.
+#[rustfmt::skip]
+const KEYS: &[&str] = &[
+    "build", "cap_add", "cap_drop", "command", "configs", "container_name", "cpus", "depends_on", "deploy", "dns",
+    "domainname", "entrypoint", "env_file", "environment", "expose", "extends", "extra_hosts", "group_add", "healthcheck",
+    "hostname", "image", "labels", "links", "logging", "mem_limit", "network_mode", "networks", "platform", "ports",
+    "post_start", "profiles", "read_only", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal",
+    "sysctls", "tmpfs", "ulimits", "user", "volumes", "volumes_from", "working_dir",
+];
+
+impl Service {
+    pub(super) fn read(name: &str, field: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Service {
+        let mut service = Service { name: name.into(), replicas: 1, ..Service::default() };
+        report.check(|report| {
+            if !is_name(name) {
+                return Err(field.error("a service name may contain only letters, digits, `.`, `_` and `-`"));
+            }
+            let attributes = field.attributes()?;
+            for (key, value) in &attributes {
+                report.check(|report| service.read_key(key, value, root, report));
+            }
+            if field.at("image").is_null() && field.at("build").is_null() {
+                return Err(field.error("needs `image` or `build`"));
+            }
+            if service.image.is_empty() {
+                service.image = build::default_image(&root.at("name").text()?, name);
+            }
+            service.network.read_network_names(field, root)?;
+            service.process.dropped_capabilities = limits::dropped_capabilities(name, field, report)?;
+            mounts::check_targets(&service.mounts, field)
+        });
+        service
+    }
+
+    fn read_key(&mut self, key: &str, field: &Field<'_>, root: &Field<'_>, report: &mut Report) -> Result<()> {
+        let process = &mut self.process;
+        match key {
+            "image" => self.image = field.convert("an image name", build::image_name)?.unwrap_or_default(),
+            "build" => self.build = build::arguments(field, report)?,
+            "platform" => build::check_platform(field)?,
+            "pull_policy" => {
+                self.engine_options.extend(build::pull_policy(field)?.map(|to| ("pull".into(), to.into())))
+            }
+            "entrypoint" => process.entrypoint = command(field, &self.name, report)?,
+            "command" => process.command = command(field, &self.name, report)?,
+            "user" => process.user = field.optional_text()?.filter(|user| !user.is_empty()),
+            "group_add" => process.groups = field.texts()?,
+            "working_dir" => process.working_dir = field.optional_text()?.filter(|path| !path.is_empty()),
+            "environment" => process.environment = environment(field)?,
+            "read_only" => process.read_only = field.flag_or(false)?,
+            "stdin_open" => process.stdin_open |= field.flag_or(false)?,
+            "tty" if field.flag_or(false)? => {
+                process.stdin_open = true;
+                report.differs(&self.name, "`tty` keeps standard input open but allocates no terminal");
+            }
+            "privileged" if field.flag_or(false)? => {
+                report.differs(&self.name, "`privileged` grants no access to the host's devices or kernel settings");
+            }
+            "tty" | "privileged" => {}
+            "sysctls" => process.sysctls = limits::sysctls(field)?,
+            "security_opt" => process.no_new_privileges = limits::no_new_privileges(field)?,
+            // Read together, in `Service::read`.
+            "cap_add" | "cap_drop" => {}
+            "healthcheck" => self.healthcheck = healthcheck(field, report)?,
+            "post_start" => {
+                self.post_start =
+                    field.list()?.iter().map(|item| hook(item, &self.name, report)).collect::<Result<_>>()?
+            }
+            "depends_on" => self.read_dependencies(field, report)?,
+            "links" => {
+                for link in field.list()? {
+                    let service = self.network.read_link(&link)?;
+                    self.depend_on_start(service);
+                }
+            }
+            "volumes_from" => {
+                for item in field.list()? {
+                    let (service, read_only) = mounts::volumes_from(&item)?;
+                    self.depend_on_start(service.clone());
+                    self.volumes_from.push((service, read_only));
+                }
+            }
+            "volumes" | "configs" | "secrets" | "tmpfs" | "shm_size" => {
+                self.mounts.extend(mounts::read(key, field, root, report)?);
+            }
+            "restart" => {
+                self.restart = field.convert("no, always, on-failure or unless-stopped", restart)?.unwrap_or_default()
+            }
+            "stop_signal" => self.stop_signal = field.convert("a signal such as SIGINT", signal)?,
+            "stop_grace_period" => self.stop_grace_period = field.duration()?,
+            "scale" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
+            "deploy" => self.read_deploy(field, report)?,
+            "annotations" | "attach" | "develop" | "init" | "label_file" | "labels" | "logging"
+            | "pull_refresh_after" => {
+                report.ignore(key);
+            }
+            "ipc" => drop(field.choice(&["private", "shareable"])?),
+            "cgroup" => drop(field.choice(&["private"])?),
+            "pid" | "uts" | "userns_mode" if field.is_null() => {}
+            "pid" | "uts" | "userns_mode" => field.unsupported("every node has its own namespaces")?,
+            "devices" | "device_cgroup_rules" | "gpus" | "use_api_socket" | "external_links" => {
+                field.unsupported("nodes are isolated from the host and its other containers")?;
+            }
+            "blkio_config" | "storage_opt" => field.unsupported("use disk faults to limit a node's storage")?,
+            "pre_stop" => field.unsupported("a node is stopped by `stop_signal` alone")?,
+            "provider" | "models" => field.unsupported("every service must be a container")?,
+            "cgroup_parent" | "cpu_count" | "cpu_percent" | "cpu_rt_period" | "cpu_rt_runtime" | "credential_spec"
+            | "isolation" | "runtime" | "oom_kill_disable" => {
+                field.unsupported("nodes are ordinary Linux containers")?
+            }
+            _ if limits::read(key, field, &mut self.engine_options)? => {}
+            _ if self.network.read_key(key, field, &self.name, report)? => {}
+            _ => return Err(field.unknown_key(key, KEYS)),
+        }
+        Ok(())
+    }
+
+    fn depend_on_start(&mut self, service: String) {
+        self.depends_on.push(Dependency { service, condition: Condition::Started, required: true });
+    }
+
+    fn read_dependencies(&mut self, field: &Field<'_>, report: &mut Report) -> Result<()> {
+        for (service, field) in field.map()? {
+            field.allow(&["condition", "required", "restart"])?;
+            if field.at("restart").flag_or(false)? {
+                report.ignore("depends_on.restart");
+            }
+            let conditions = ["service_started", "service_healthy", "service_completed_successfully"];
+            let condition = match field.at("condition").choice(&conditions)? {
+                Some("service_healthy") => Condition::Healthy,
+                Some("service_completed_successfully") => Condition::Completed,
+                _ => Condition::Started,
+            };
+            let required = field.at("required").flag_or(true)?;
+            self.depends_on.push(Dependency { service: service.into(), condition, required });
+        }
+        Ok(())
+    }
+
+    fn read_deploy(&mut self, deploy: &Field<'_>, report: &mut Report) -> Result<()> {
+        for (key, field) in deploy.attributes()? {
+            match key {
+                "replicas" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
+                "mode" => drop(field.choice(&["replicated", "global"])?),
+                "resources" => limits::read_resources(&field, &mut self.engine_options, report)?,
+                "restart_policy" => {
+                    field.allow(&["condition", "delay", "max_attempts", "window"])?;
+                    let attempts = field.at("max_attempts").parse("a number")?.filter(|attempts| *attempts > 0);
+                    self.restart = match field.at("condition").choice(&["none", "on-failure", "any"])? {
+                        Some("none") => Restart::No,
+                        Some("on-failure") => Restart::OnFailure(attempts),
+                        _ => Restart::Always,
+                    };
+                    for key in ["delay", "window"].into_iter().filter(|key| !field.at(key).is_null()) {
+                        report.ignore(&format!("deploy.restart_policy.{key}"));
+                    }
+                }
+                // Docker Compose, too, leaves these to Swarm.
+                "endpoint_mode" | "labels" | "placement" | "rollback_config" | "update_config" => {
+                    report.ignore(&format!("deploy.{key}"));
+                }
+                _ => return Err(field.unknown_key(key, &["replicas", "mode", "resources", "restart_policy"])),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A list of arguments, or a string to split. Null keeps the image's.
+fn command(field: &Field<'_>, service: &str, report: &mut Report) -> Result<Option<Vec<String>>> {
+    if !field.is_text() {
+        return (!field.is_null()).then(|| field.texts()).transpose();
+    }
+    let (words, cut) = shell_words::split(&field.text()?).map_err(|message| field.error(message))?;
+    if let Some(operator) = cut {
+        report.differs(service, &format!("no shell runs the command, so it ends at the unquoted `{operator}`"));
+    }
+    Ok(Some(words))
+}
+
+fn environment(field: &Field<'_>) -> Result<Vec<(String, Option<String>)>> {
+    let variable = |(name, value): (&str, Field<'_>)| match name.is_empty() || name.contains(['=', '\0']) {
+        true => Err(value.error("not a valid variable name")),
+        false => Ok((name.to_owned(), value.optional_text()?)),
+    };
+    field.map()?.into_iter().map(variable).collect()
+}
+
+fn healthcheck(field: &Field<'_>, report: &mut Report) -> Result<Healthcheck> {
+    field.allow(&["test", "disable", "timeout", "interval", "start_interval", "start_period", "retries"])?;
+    for key in ["interval", "start_interval", "start_period"] {
+        if field.at(key).duration()?.is_some() {
+            report.ignore(&format!("healthcheck.{key}"));
+        }
+    }
+    if field.at("retries").parse::<u32>("a number")?.is_some() {
+        report.ignore("healthcheck.retries");
+    }
+    let test = field.at("test");
+    let words = if test.is_text() { vec!["CMD-SHELL".into(), test.text()?] } else { test.texts()? };
+    let command = match field.at("disable").flag_or(false)? {
+        true => Some(Vec::new()),
+        false if words.is_empty() => None,
+        false => Some(
+            Healthcheck::command(&words)
+                .ok_or_else(|| test.error("must be NONE, or CMD or CMD-SHELL with a command"))?,
+        ),
+    };
+    Ok(Healthcheck { test: command, timeout: field.at("timeout").duration()?.filter(|timeout| !timeout.is_zero()) })
+}
+
+impl Healthcheck {
+    /// The command that a `test` list stands for, which is empty for `NONE`.
+    pub(crate) fn command(test: &[String]) -> Option<Vec<String>> {
+        match test.split_first()? {
+            (kind, _) if kind == "NONE" => Some(Vec::new()),
+            (_, []) => None,
+            (kind, command) if kind == "CMD" => Some(command.to_vec()),
+            (kind, script) if kind == "CMD-SHELL" => Some([&["/bin/sh".into(), "-c".into()], script].concat()),
+            _ => None,
+        }
+    }
+}
+
+fn hook(field: &Field<'_>, service: &str, report: &mut Report) -> Result<Hook> {
+    field.allow(&["command", "user", "working_dir", "environment", "privileged"])?;
+    if field.at("privileged").flag_or(false)? {
+        field.at("privileged").unsupported("nodes are isolated from the host")?;
+    }
+    Ok(Hook {
+        command: command(&field.at("command"), service, report)?
+            .filter(|c| !c.is_empty())
+            .ok_or_else(|| field.error("needs a `command`"))?,
+        user: field.at("user").optional_text()?,
+        working_dir: field.at("working_dir").optional_text()?,
+        environment: environment(&field.at("environment"))?,
+    })
+}
+
+fn restart(text: &str) -> Option<Restart> {
+    match text {
+        "no" | "" | "false" => Some(Restart::No),
+        "always" | "unless-stopped" => Some(Restart::Always),
+        "on-failure" | "on-failure:0" => Some(Restart::OnFailure(None)),
+        _ => Some(Restart::OnFailure(Some(text.strip_prefix("on-failure:")?.parse().ok()?))),
+    }
+}
+
+fn signal(text: &str) -> Option<Signal> {
+    match text.parse::<i32>() {
+        Ok(number) => Signal::try_from(number).ok(),
+        Err(_) => Signal::from_str(&format!("SIG{}", text.to_uppercase().trim_start_matches("SIG"))).ok(),
+    }
+}

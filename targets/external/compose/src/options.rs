@@ -1,0 +1,25 @@
+//! The options of a `compose` target.
+
+use duress_core::plugin::{Opt, Shrink};
+use duress_process::options::{ASSUMES, CLIENTS, ENDS, HERE, PROMISES, QUORUM, ROLES, SETTLE};
+
+/// The same where a Compose file says how nodes are started.
+pub(crate) static COMPOSED: &[Opt] = &[
+    Opt::file("file", "The Compose file."),
+    Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),
+    Opt::words("env_files", "Files of variables to interpolate. The default is `.env` next to `file`."),
+    Opt::words("profiles", "The Compose profiles to activate. The default is `COMPOSE_PROFILES`."),
+    Opt::words("jobs", "One-shot services that must exit with status 0 before the workload starts."),
+    Opt::words("asks", "The services that clients ask; those that publish ports unless it is given."),
+    Opt::integer("port", 1..=65_535, 1, "The container port that clients use. The default is the first published one.")
+        .unset(),
+    HERE,
+    Opt::millis("within", 100..=600_000, 60_000, "How long nodes may take to become ready."),
+    ROLES,
+    CLIENTS,
+    Opt { shrink: Shrink::Never, ..QUORUM },
+    SETTLE,
+    PROMISES,
+    ASSUMES,
+    ENDS,
+];

@@ -1,0 +1,58 @@
+//! Replaces a scenario's reference to a Compose file with the loaded project, so that the scenario is self-contained.
+
+use std::path::Path;
+
+use duress_core::plugin::{Opts, Problem, Value};
+
+use crate::load::{self, Input, Request, Variables};
+use crate::model::Project;
+use crate::yaml::Node;
+
+/// Loads the project that `options` name. `base` is the scenario's directory.
+///
+/// Invalid keys of a file are refused here, where their lines are known. Those of an inline project are refused only
+/// when a run starts, because a stored run holds its project inline and must stay readable.
+pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -> Result<(), Problem> {
+    let Some(file) = options.maybe_text("file").map(ToString::to_string) else { return options.settle(base) };
+    // `settle` would otherwise read the file, without remembering its directory.
+    options.set("file", Value::Nothing)?;
+    options.settle(base)?;
+    let path = |path: &str| std::path::absolute(base.join(path)).unwrap_or_else(|_| base.join(path));
+    let words = |name| options.words(name).iter().map(ToString::to_string);
+    let inline = file.contains('\n');
+    let (main, directory) = match inline {
+        true => (Input::Inline(file), options.text("here").as_str().into()),
+        false => (Input::Path(path(&file)), path(&file).parent().unwrap_or(base).to_owned()),
+    };
+    let request = Request {
+        files: std::iter::once(main).chain(words("overrides").map(|file| Input::Path(path(&file)))).collect(),
+        // The project is named after the directory, which a trailing `..` would hide.
+        directory: if directory.ends_with("..") { directory.canonicalize().unwrap_or(directory) } else { directory },
+        env_files: words("env_files").map(|file| path(&file)).collect(),
+        profiles: words("profiles").collect(),
+        services: words("asks").chain(words("jobs")).collect(),
+        environment,
+    };
+    let document = load::load(&request).map_err(invalid)?;
+    let errors = Project::read(&document).report.errors;
+    if !inline && !errors.is_empty() {
+        return Err(invalid(errors.join("\n")).suggest("docs/compose.md lists the keys; `overrides` can `!reset` one"));
+    }
+    options.set("file", Value::Text(write(&document)?.into()))?;
+    ["overrides", "env_files", "profiles"].into_iter().try_for_each(|applied| options.set(applied, Value::Nothing))
+}
+
+/// Reads the project that [`resolve`] has stored.
+pub(crate) fn project(text: &str) -> Result<(String, Project), Problem> {
+    let request = Request { files: vec![Input::Inline(text.into())], directory: "/".into(), ..Request::default() };
+    let document = load::load(&request).map_err(invalid)?;
+    Ok((document.text_at("name").unwrap_or_default().into(), Project::read(&document)))
+}
+
+fn write(document: &Node) -> Result<String, Problem> {
+    serde_yaml::to_string(&document.to_yaml()).map_err(|e| invalid(e.to_string()))
+}
+
+pub(crate) fn invalid(message: String) -> Problem {
+    Problem::new(&["file"], message)
+}

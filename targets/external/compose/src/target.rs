@@ -1,0 +1,230 @@
+//! The `compose` target: its facts, and how its nodes and clients are started.
+
+use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_adapter::{AsPrograms, Hosts, Image, Kit, Place, Program};
+use duress_clients::placeholders::Around;
+use duress_clients::{Clients, clients_with_ports};
+use duress_core::history::Host;
+use duress_core::plugin::{Facts, Opt, Opts, Problem, Target};
+use duress_process::{Attendant, Exec, Role, facts};
+use nix::sys::signal::Signal;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::container::{Launch, Readiness, Routes, Watch};
+use crate::layout::{Layout, Lifetime};
+use crate::options::COMPOSED;
+use crate::{container, exits, layout, names, resolve, storage};
+
+/// How long the workload waits for a service that may be a job, unless it exits or opens a port sooner.
+const JOB_GRACE: Duration = Duration::from_secs(10);
+/// Compose's default `stop_grace_period`.
+const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// The services of a Compose file.
+pub(crate) struct Compose;
+
+/// The configuration of a client host.
+#[derive(Serialize, Deserialize)]
+struct ClientHost {
+    routes: Routes,
+    /// Lines for its `/etc/hosts`.
+    names: String,
+    clients: Json,
+}
+
+impl Target for Compose {
+    fn name(&self) -> &'static str {
+        "compose"
+    }
+
+    fn about(&self) -> &'static str {
+        "the services of a Compose file, in their images (docs/compose.md)"
+    }
+
+    fn family(&self) -> &'static str {
+        "your programs"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        COMPOSED
+    }
+
+    fn resolve(&self, options: &mut Opts, base: &Path) -> Result<(), Problem> {
+        // A variable that is not UTF-8 can't be part of a Compose file.
+        let utf8 =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        resolve::resolve(options, base, utf8.collect())
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let layout = Layout::of(options)?;
+        facts(&layout.options, layout.groups, options.duration("within"))
+    }
+
+    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
+        let layout = Layout::of(options).ok()?;
+        Some(duress_process::declared_facts(&layout.options, layout.groups))
+    }
+}
+
+impl Kit for Compose {
+    fn target(&self) -> &'static dyn Target {
+        &Compose
+    }
+
+    fn programs(&self) -> Option<&dyn AsPrograms> {
+        Some(self)
+    }
+}
+
+impl AsPrograms for Compose {
+    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
+        let layout = Layout::runnable(options)?;
+        let (node, service) = (&layout.nodes[place.node], layout.service(place.node));
+        let directory = place.data.parent().unwrap_or(place.data);
+        let hosts = names::advertised(&layout, place.hosts.nodes);
+        let generated = names::files(&layout, &hosts, place.node);
+        let (stage, incarnation) = exits::next_start(directory)?;
+        let launch = Launch {
+            node: node.name.to_string(),
+            incarnation,
+            stage,
+            dependencies: layout.dependencies(place.node),
+            hostname: names::hostname(&layout, place.node),
+            domain: service.network.domain.clone(),
+            routes: names::routes(&layout, place.hosts.nodes, Some(place.node)),
+            disk: place.data.into(),
+            mounts: storage::prepare(&layout, place.node, &generated, place.data)?,
+            process: service.process.clone(),
+            healthcheck: service.healthcheck.clone(),
+            health_required: layout.health_required(place.node),
+        };
+        let advertised = Place { hosts: Hosts { nodes: &hosts, ..place.hosts }, ..*place };
+        let attendant = Attendant::of(&advertised, None, Vec::new(), role(&layout, &hosts, place.node)?);
+        let watch = Watch {
+            node: launch.node.clone(),
+            incarnation,
+            address: hosts[place.node].1,
+            log: directory.join("log"),
+            post_start: service.post_start.clone(),
+            readiness: readiness(&layout, place.node),
+            attendant: to_json(attendant)?,
+        };
+        Ok(Program {
+            program: Default::default(),
+            args: Vec::new(),
+            env: Vec::new(),
+            working_dir: place.data.into(),
+            attendant: to_json(watch)?,
+            stop: service.stop_signal.unwrap_or(Signal::SIGTERM) as i32,
+            stops_within: service.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD),
+            contained: Some(to_json(launch)?),
+        })
+    }
+
+    fn images(&self, options: &Opts) -> Result<Vec<Image>, String> {
+        let layout = Layout::runnable(options)?;
+        storage::check_sources(&layout)?;
+        let image = |(index, node): (usize, &layout::Node)| {
+            let service = layout.service(index);
+            let limits: Vec<_> = service.engine_options.iter().map(|(flag, value)| format!("{flag}={value}")).collect();
+            let image =
+                if limits.is_empty() { service.image.clone() } else { service.image.clone() + "#" + &limits.join("&") };
+            Image { node: node.name.clone(), image, build: service.build.clone(), names: names::of(&layout, index) }
+        };
+        Ok(layout.nodes.iter().enumerate().map(image).collect())
+    }
+
+    fn warnings(&self, options: &Opts) -> Vec<String> {
+        // An invalid project is reported by `images`.
+        let Ok(layout) = Layout::runnable(options) else { return Vec::new() };
+        [layout.project.report.warnings(), storage::warnings(&layout)].concat()
+    }
+
+    fn contained(&self, config: Json, image: Option<String>) -> String {
+        let Some(image) = image else { return "the node has no image: use `--world docker`".into() };
+        let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
+        error
+    }
+
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &Hosts<'_>,
+        _serving: usize,
+        workload: &str,
+    ) -> Result<Json, String> {
+        let layout = Layout::runnable(options)?;
+        let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
+        let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
+        let clients = Clients { workload: workload.into(), ..clients.map_err(|problem| problem.message)? };
+        let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
+        to_json(ClientHost { routes, names, clients: to_json(clients)? })
+    }
+
+    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<Json, String> {
+        self.workload_clients(options, hosts, hosts.nodes.len(), "")
+    }
+
+    fn tests_client(&self, options: &Opts) -> bool {
+        Exec.tests_client(options)
+    }
+
+    fn may_end(&self, options: &Opts) -> bool {
+        Exec.may_end(options)
+    }
+
+    fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
+        let Ok(layout) = Layout::runnable(options) else { return false };
+        let exit = exits::Exit { success, starting };
+        // If the decision can't be stored, the exit is reported like any other.
+        exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
+            .unwrap_or(false)
+    }
+
+    fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let watch: Watch = from_json(config)?;
+        watch.wait_until_ready().map_err(|e| format!("can't watch {}: {e}", watch.node))?;
+        Exec.attend(watch.attendant, control)
+    }
+
+    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let host: ClientHost = from_json(config)?;
+        host.routes.apply().map_err(|e| format!("can't add routes to the static addresses: {e}"))?;
+        container::add_host_names(&host.names).map_err(|e| format!("can't add the services to /etc/hosts: {e}"))?;
+        Exec.run_clients(host.clients, control)
+    }
+}
+
+fn to_json(value: impl Serialize) -> Result<Json, String> {
+    serde_json::to_value(value).map_err(|e| e.to_string())
+}
+
+fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, String> {
+    serde_json::from_value(json).map_err(|e| e.to_string())
+}
+
+/// How a node shows that it is ready, if it has no health check.
+fn readiness(layout: &Layout, index: usize) -> Readiness {
+    let node = &layout.nodes[index];
+    match node.lifetime {
+        Lifetime::Job => Readiness::Completion,
+        Lifetime::Unknown => Readiness::Settled(JOB_GRACE.min(layout.options.duration("within") / 2)),
+        Lifetime::Server => {
+            Readiness::AnyPort(node.port.into_iter().chain(layout.service(index).network.ports()).collect())
+        }
+    }
+}
+
+/// How the role of a serving node is observed.
+fn role(layout: &Layout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<Role>, String> {
+    let (options, own) = (&layout.options, &layout.nodes[node]);
+    let around = Around { nodes, node, here: options.text("here"), port: own.port, own: None };
+    let how = options.group("role").filter(|_| own.serves);
+    how.map(|how| duress_process::role(&around, how)).transpose().map_err(|problem| problem.message)
+}

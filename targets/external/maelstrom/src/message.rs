@@ -1,0 +1,148 @@
+//! Message envelopes, and JSON parsing that keeps integers of any size exact.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value as Json, json};
+
+/// The addressing of a message. Relays forward the line itself, so that its body arrives byte for byte.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Envelope {
+    pub(crate) src: String,
+    pub(crate) dest: String,
+    /// Only checked to be an object.
+    #[serde(rename = "body")]
+    _body: BTreeMap<String, IgnoredAny>,
+    /// All other top-level fields. Maelstrom allows only `id`.
+    #[serde(flatten)]
+    pub(crate) other: BTreeMap<String, IgnoredAny>,
+}
+
+impl Envelope {
+    pub(crate) fn parse(line: &str) -> serde_json::Result<Envelope> {
+        serde_json::from_str(line)
+    }
+
+    /// Messages from or to a client have no latency and are not counted as server messages.
+    pub(crate) fn involves_client(&self) -> bool {
+        is_client(&self.src) || is_client(&self.dest)
+    }
+}
+
+/// Whether `name` is a client's: `c0`, `c1`, and so on.
+pub(crate) fn is_client(name: &str) -> bool {
+    name.strip_prefix('c').is_some_and(is_digits)
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// A message with a parsed body. Integers beyond 64 bits are held as `{"#edn": "DIGITS"}`, which is also how
+/// [`duress_core::history::Value`] reads them.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub(crate) struct Message {
+    pub(crate) src: String,
+    pub(crate) dest: String,
+    pub(crate) body: Json,
+}
+
+const WIDE_OPEN: &str = r##"{"#edn":""##;
+const WIDE_CLOSE: &str = r#""}"#;
+
+impl Message {
+    pub(crate) fn parse(line: &str) -> serde_json::Result<Message> {
+        serde_json::from_str(&wrap_wide_integers(line))
+    }
+
+    /// The reply to this message.
+    pub(crate) fn reply(&self, mut body: Json) -> Message {
+        body["in_reply_to"] = self.body["msg_id"].clone();
+        Message { src: self.dest.clone(), dest: self.src.clone(), body }
+    }
+
+    /// The message as a line of JSON, including the newline.
+    pub(crate) fn line(&self) -> String {
+        let (src, dest, body) = (json!(self.src), json!(self.dest), &self.body);
+        unwrap_wide_integers(&format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n"))
+    }
+}
+
+/// Whether `value` is an integer of any size, as [`Message::parse`] represents it.
+pub(crate) fn is_integer(value: &Json) -> bool {
+    value.is_i64() || value.is_u64() || value["#edn"].is_string()
+}
+
+/// Replaces each integer that serde_json would round to a float.
+fn wrap_wide_integers(json: &str) -> String {
+    let bytes = json.as_bytes();
+    let mut wrapped = String::with_capacity(json.len());
+    let (mut at, mut copied, mut in_string) = (0, 0, false);
+    while let Some(byte) = bytes.get(at) {
+        match byte {
+            b'\\' if in_string => at += 1,
+            b'"' => in_string = !in_string,
+            b'-' | b'0'..=b'9' if !in_string => {
+                let length = bytes[at..].iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
+                let number = &json[at..at + length];
+                let fits = number.parse::<i64>().is_ok() || number.parse::<u64>().is_ok();
+                if !fits && is_digits(number.strip_prefix('-').unwrap_or(number)) {
+                    wrapped.extend([&json[copied..at], WIDE_OPEN, number, WIDE_CLOSE]);
+                    copied = at + length;
+                }
+                at += length - 1;
+            }
+            _ => {}
+        }
+        at += 1;
+    }
+    wrapped + &json[copied..]
+}
+
+/// The inverse of [`wrap_wide_integers`], for compact JSON.
+fn unwrap_wide_integers(json: &str) -> String {
+    let mut parts = json.split(WIDE_OPEN);
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once(WIDE_CLOSE) {
+            Some((number, rest)) if is_digits(number.trim_start_matches('-')) => plain.extend([number, rest]),
+            _ => plain.extend([WIDE_OPEN, part]),
+        }
+    }
+    plain
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bodies_survive_parsing_exactly() {
+        for body in [
+            "[340282366920938463463374607431768211455,340282366920938463463374607431768211454]",
+            "[-9223372036854775809,-9223372036854775808,18446744073709551615,18446744073709551616]",
+            r#"["99999999999999999999999","\"99999999999999999999999\\",99999999999999999999999,"é"]"#,
+            r##"[1.5,{"#edn":"text"}]"##,
+        ] {
+            let line = format!("{{\"src\":\"n0\",\"dest\":\"n1\",\"body\":{{\"value\":{body}}}}}\n");
+            assert_eq!(Message::parse(&line).unwrap().line(), line);
+        }
+    }
+
+    #[test]
+    fn an_envelope_needs_src_dest_and_an_object_body() {
+        assert!(Envelope::parse(r#"{"src":"n0","dest":"c1","body":{},"id":3}"#).unwrap().involves_client());
+        for line in [
+            "",
+            "listening",
+            r#"["n0","c1",{}]"#,
+            r#"{"src":"n0","body":{}}"#,
+            r#"{"src":null,"dest":"c1","body":{}}"#,
+            r#"{"src":"n0","dest":"c1","body":"text"}"#,
+            r#"{"src":"n0","dest":"c1","body":{}}{"src":"n0","dest":"c1","body":{}}"#,
+        ] {
+            assert!(Envelope::parse(line).is_err(), "{line}");
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The `maelstrom` target: its facts, and how its nodes and clients are started.
+
+use std::fs;
+use std::io;
+use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_adapter::{AsPrograms, Hosts, Kit, Place, Program};
+use duress_clients::placeholders::Around;
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target, Value};
+use duress_process::anywhere;
+use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+
+use crate::config::{ClientConfig, RelayConfig};
+use crate::mailbox::Latency;
+use crate::rpc::Serves;
+use crate::{client, message, relay, services, topology};
+
+/// The `maelstrom` target.
+pub(crate) struct Maelstrom;
+
+static OPTIONS: &[Opt] = &[
+    Opt::nodes(1..=32, 3),
+    Opt::words("command", "The node: a program and its arguments. No shell reads them. It runs in its data directory."),
+    Opt::folder("here", "What `{here}` is; the scenario's directory unless it is given."),
+    Opt::pairs("environment", "Variables beside those that Duress itself has."),
+    Opt::choice(
+        "serves",
+        &[
+            ("lin-kv", "for the workload `register`"),
+            ("echo", "for the workload `echo`"),
+            ("unique-ids", "for the workload `unique-ids`"),
+            ("broadcast", "for the workloads `broadcast` and `set`"),
+            ("g-set", "for the workloads `broadcast` and `set`"),
+            ("g-counter", "for the workload `pn-counter` with `negative: false`"),
+            ("pn-counter", "for the workload `pn-counter`"),
+            ("kafka", "for the workload `kafka`"),
+            ("txn-list-append", "for the workload `list-append`"),
+            ("txn-rw-register", "for the workloads `rw-register` and `multi-register`"),
+        ],
+        "What the node was written for.",
+    ),
+    Opt::choice(
+        "topology",
+        &[
+            ("grid", "neighbours on a grid"),
+            ("line", "each has the next"),
+            ("total", "everybody is everybody's neighbour"),
+            ("tree2", "a tree, in which each has two below it"),
+            ("tree3", "with three"),
+            ("tree4", "with four"),
+        ],
+        "Which neighbours a node is told of, for `broadcast`.",
+    ),
+    Opt::millis("latency", 0..=60_000, 0, "The mean latency of messages between nodes, and to and from services."),
+    Opt::choice(
+        "latency_dist",
+        &[
+            ("constant", "always the mean"),
+            ("uniform", "from zero to twice the mean"),
+            ("exponential", "mostly less than the mean, with a long tail"),
+        ],
+        "The distribution of latencies. Faster messages overtake slower ones.",
+    ),
+    Opt::millis("timeout", 10..=600_000, 1_000, "How long a client waits before its operation is indeterminate."),
+    Opt::millis("settle", 0..=600_000, 10_000, "The wait between the last heal and the final reads.").or(
+        "10s for broadcast, sets, counters and kafka; otherwise 5s",
+        |draft| {
+            let serves = Serves::named(draft.choice("serves").unwrap_or_default());
+            Value::Duration(Duration::from_secs(if serves.has_final_reads() { 10 } else { 5 }))
+        },
+    ),
+    Opt::words("names", "The node ids that `init` announces, one for each node; n0, n1, … if empty."),
+    Opt::flag(
+        "strict",
+        false,
+        "Whether to be as strict as Maelstrom: messages may have no extra fields, and each kind of operation must succeed at least once.",
+    ),
+    Opt::number(
+        "availability",
+        0.0..=1.0,
+        1.0,
+        "The fraction of operations that must succeed, from 0 to 1. Not checked if empty.",
+    )
+    .unset(),
+    Opt::flag("log_send", false, "Whether to write the messages that a node sends to its messages.log."),
+    Opt::flag("log_recv", false, "Whether to write the messages that a node receives to its messages.log."),
+];
+
+/// The Maelstrom ids of the nodes.
+fn names(options: &Opts) -> Result<Vec<String>, Problem> {
+    let (given, count) = (options.words("names"), options.integer("nodes") as usize);
+    if given.is_empty() {
+        return Ok((0..count).map(|node| format!("n{node}")).collect());
+    }
+    if given.len() != count {
+        return Err(Problem::new(&["names"], format!("target.names has {} ids for {count} nodes", given.len())));
+    }
+    for (at, name) in given.iter().enumerate() {
+        let problem = match name.as_str() {
+            "" => "is empty",
+            name if message::is_client(name) || services::is_service(name) => "belongs to a client or a service",
+            _ if given[..at].contains(name) => "is used twice",
+            _ => continue,
+        };
+        return Err(Problem::new(&["names"], format!("the node id {name:?} {problem}")));
+    }
+    Ok(given.iter().map(ToString::to_string).collect())
+}
+
+fn command(options: &Opts, around: &Around<'_>) -> Result<Vec<String>, Problem> {
+    let words = options.words("command");
+    if words.is_empty() {
+        let problem = Problem::new(&["command"], "a maelstrom target needs `command`: the program that is a node");
+        return Err(problem.suggest("write it like `command: [python3, \"{here}/node.py\"]`"));
+    }
+    let fill = |(at, word): (usize, &smol_str::SmolStr)| {
+        around.fill(word).map_err(|what| Problem::at(format!("command.{at}"), format!("target.command.{at}: {what}")))
+    };
+    words.iter().enumerate().map(fill).collect()
+}
+
+impl Target for Maelstrom {
+    fn name(&self) -> &'static str {
+        "maelstrom"
+    }
+
+    fn about(&self) -> &'static str {
+        "any node written for Maelstrom, on real hosts and under every fault (docs/maelstrom.md)"
+    }
+
+    fn family(&self) -> &'static str {
+        "your programs"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let count = options.integer("nodes");
+        let groups = vec![Group::servers(count as u16)];
+        let nodes = anywhere(&groups);
+        command(options, &Around { nodes: &nodes, node: 0, here: options.text("here"), port: None, own: None })?;
+        names(options)?;
+        let serves = Serves::named(options.choice("serves"));
+        Ok(Facts {
+            groups,
+            attempt_timeout: options.duration("timeout"),
+            settle: options.duration("settle"),
+            probe: serves.functions()[0],
+            functions: serves.functions().into(),
+            ..Facts::default()
+        })
+    }
+}
+
+impl Kit for Maelstrom {
+    fn target(&self) -> &'static dyn Target {
+        &Maelstrom
+    }
+
+    fn programs(&self) -> Option<&dyn AsPrograms> {
+        Some(self)
+    }
+}
+
+fn addresses(hosts: &Hosts<'_>) -> Vec<Ipv4Addr> {
+    hosts.nodes.iter().map(|(_, address)| address).chain(hosts.clients).copied().collect()
+}
+
+impl AsPrograms for Maelstrom {
+    /// A shell connects the pipes and then executes the program.
+    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
+        let nodes = place.hosts.nodes;
+        let around = Around { nodes, node: place.node, here: options.text("here"), port: None, own: None };
+        let command = command(options, &around).map_err(|problem| problem.message)?;
+        let directory = place.data.parent().unwrap_or(place.data);
+        let pipes = directory.join("pipes");
+        make_pipes(&pipes).map_err(|e| format!("can't make pipes in {}: {e}", pipes.display()))?;
+        let pipes = pipes.to_string_lossy().into_owned();
+        let relay = RelayConfig {
+            names: names(options).map_err(|problem| problem.message)?,
+            hosts: addresses(&place.hosts),
+            node: place.node,
+            host: nodes[place.node].0.clone(),
+            directory: directory.to_path_buf(),
+            topology: (options.choice("serves") == "broadcast")
+                .then(|| topology::neighbours(options.choice("topology"), nodes.len())),
+            latency: Latency::of(options),
+            strict: options.flag("strict"),
+            log_send: options.flag("log_send"),
+            log_recv: options.flag("log_recv"),
+        };
+        let shell = ["-c", r#"exec "$@" <"$0/in" >"$0/out""#, &pipes];
+        Ok(Program {
+            program: "sh".into(),
+            args: shell.into_iter().map(Into::into).chain(command.into_iter().map(Into::into)).collect(),
+            env: options.pairs("environment").iter().map(|(n, t)| (n.as_str().into(), t.as_str().into())).collect(),
+            working_dir: place.data.to_path_buf(),
+            attendant: serde_json::to_value(relay).map_err(|e| e.to_string())?,
+            stop: Signal::SIGTERM as i32,
+            stops_within: Duration::from_secs(10),
+            contained: None,
+        })
+    }
+
+    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
+        let clients = ClientConfig {
+            names: names(options).map_err(|problem| problem.message)?,
+            hosts: addresses(hosts),
+            serves: Serves::named(options.choice("serves")),
+            timeout: options.duration("timeout"),
+            latency: Latency::of(options),
+            strict: options.flag("strict"),
+        };
+        serde_json::to_value(clients).map_err(|e| e.to_string())
+    }
+
+    fn may_end(&self, _options: &Opts) -> bool {
+        false
+    }
+
+    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        let relay = serde_json::from_value(config).map_err(|e| e.to_string())?;
+        relay::run(relay, control).map_err(|e| e.to_string())
+    }
+
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        let clients = serde_json::from_value(config).map_err(|e| e.to_string())?;
+        client::run(clients, control).map_err(|e| e.to_string())
+    }
+}
+
+/// Creates fresh pipes, so that a restarted node reads nothing that was meant for its predecessor.
+fn make_pipes(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    for name in ["in", "out"] {
+        let path = folder.join(name);
+        if path.exists() {
+            fs::remove_file(&path)?;
+        }
+        mkfifo(&path, Mode::S_IRUSR | Mode::S_IWUSR)?;
+    }
+    Ok(())
+}

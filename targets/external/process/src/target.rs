@@ -1,0 +1,183 @@
+//! Programs as a target: its facts, and how its nodes and their clients are started.
+
+use std::fs;
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_adapter::{AsPrograms, Hosts, Kit, Place, Program, Start};
+use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};
+
+use crate::launch;
+use crate::monitor::{self, Attendant};
+use crate::options::OPTIONS;
+use crate::plan;
+use crate::sidecars::ExitFile;
+use crate::templates::STARTS;
+
+/// Any program.
+pub struct Exec;
+
+impl Target for Exec {
+    fn name(&self) -> &'static str {
+        "exec"
+    }
+
+    fn about(&self) -> &'static str {
+        "any program of yours, asked by a program of yours or by HTTP (docs/clients.md)"
+    }
+
+    fn family(&self) -> &'static str {
+        "your programs"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        let count = options.integer("nodes");
+        let groups = [vec![Group::servers(count as u16)], plan::groups(options)?].concat();
+        let nodes = plan::anywhere(&groups);
+        for node in 0..nodes.len() {
+            plan::node(&nodes, node, options, ("", ""))?;
+        }
+        let ready = options.group("ready").map(|ready| ready.duration("within"));
+        facts(options, groups, ready.unwrap_or(Facts::default().ready))
+    }
+
+    fn stored_facts(&self, options: &Opts) -> Option<Facts> {
+        let servers = Group::servers(options.integer("nodes") as u16);
+        Some(declared_facts(options, [vec![servers], plan::groups(options).ok()?].concat()))
+    }
+}
+
+/// What follows from what is said of a target as a whole.
+pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<Facts, Problem> {
+    let count = servers(&groups);
+    let clients = duress_clients::clients(options, &plan::anywhere(&groups))?;
+    if let Some(quorum) = options.maybe_integer("quorum").filter(|quorum| *quorum > count) {
+        let message = format!("target.quorum ({quorum}) is more than there are nodes ({count})");
+        return Err(Problem::new(&["quorum", "nodes"], message).suggest("lower it, or leave it out"));
+    }
+    let (functions, open) = clients.operations(options);
+    Ok(Facts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
+}
+
+fn servers(groups: &[Group]) -> u64 {
+    groups.iter().filter(|group| group.serves).map(|group| u64::from(group.count)).sum()
+}
+
+/// The facts that the options state directly, without validating the commands and the client.
+pub fn declared_facts(options: &Opts, groups: Vec<Group>) -> Facts {
+    let text = |name| options.maybe_text(name).map(|text| text.to_string()).unwrap_or_default();
+    Facts {
+        quorum: options.maybe_integer("quorum").filter(|quorum| *quorum < servers(&groups)).map(|quorum| quorum as u16),
+        groups,
+        leads: options.group("role").is_some(),
+        settle: options.duration("settle"),
+        probe: match options.group("client").map(|client| client.choice("probe")) {
+            Some("read") => "read",
+            _ => "write",
+        },
+        open: true,
+        promises: text("promises").into(),
+        assumes: text("assumes").into(),
+        ..Facts::default()
+    }
+}
+
+/// Whether the scenario wants its client tested before the workload.
+pub(crate) fn tests_client(options: &Opts) -> bool {
+    options.group("client").is_some_and(|client| client.flag("self_test"))
+}
+
+impl Kit for Exec {
+    fn target(&self) -> &'static dyn Target {
+        &Exec
+    }
+
+    fn programs(&self) -> Option<&dyn AsPrograms> {
+        Some(self)
+    }
+
+    fn starts(&self) -> &'static [Start] {
+        STARTS
+    }
+}
+
+impl AsPrograms for Exec {
+    fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String> {
+        let folder = place.data.parent().unwrap_or(place.data);
+        let files = folder.join("files");
+        let (data, files) = (place.data.to_string_lossy(), files.to_string_lossy());
+        let node = plan::node(place.hosts.nodes, place.node, options, (&data, &files));
+        let node = node.map_err(|problem| problem.message)?;
+        for (name, text) in &node.files {
+            write_once(Path::new(&*files), name, text).map_err(|e| format!("can't write the file {name}: {e}"))?;
+        }
+        // What programs leave lying about belongs to the run.
+        let temporary = folder.join("tmp");
+        fs::create_dir_all(&temporary).map_err(|e| format!("can't make {}: {e}", temporary.display()))?;
+        let exits = ExitFile::new(folder);
+        let mut words = launch::command(&node, folder, &exits).into_iter();
+        let mut environment = vec![("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned())];
+        environment.extend(node.environment);
+        let attendant = Attendant {
+            environment: environment.clone(),
+            sidecars: (!node.beside.is_empty()).then_some(exits),
+            ..Attendant::of(place, node.ready, node.setup, node.role)
+        };
+        Ok(Program {
+            program: words.next().unwrap_or_default().into(),
+            args: words.map(Into::into).collect(),
+            env: environment.into_iter().map(|(name, text)| (name.into(), text.into())).collect(),
+            working_dir: place.data.to_path_buf(),
+            attendant: serde_json::to_value(attendant).map_err(|e| e.to_string())?,
+            stop: node.stop.0,
+            stops_within: node.stop.1,
+            contained: None,
+        })
+    }
+
+    fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String> {
+        self.workload_clients(options, hosts, hosts.nodes.len(), "")
+    }
+
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &Hosts<'_>,
+        _serving: usize,
+        workload: &str,
+    ) -> Result<serde_json::Value, String> {
+        let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
+        clients.workload = workload.into();
+        serde_json::to_value(clients).map_err(|e| e.to_string())
+    }
+
+    fn tests_client(&self, options: &Opts) -> bool {
+        tests_client(options)
+    }
+
+    fn may_end(&self, options: &Opts) -> bool {
+        options.choice("ends") == "expected"
+    }
+
+    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        monitor::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control).map_err(|e| e.to_string())
+    }
+
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
+            .map_err(|e| e.to_string())
+    }
+}
+
+/// A program may write to its files, and finds that again when it is started again.
+fn write_once(folder: &Path, name: &str, text: &str) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    let path = folder.join(name);
+    if path.exists() { Ok(()) } else { fs::write(path, text) }
+}
