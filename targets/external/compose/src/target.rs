@@ -162,7 +162,8 @@ impl AsPrograms for Compose {
         let layout = Layout::runnable(options)?;
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
         let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
-        let clients = Clients { workload: workload.into(), ..clients.map_err(|problem| problem.message)? };
+        let mut clients = clients.map_err(|problem| problem.message)?;
+        clients.workload = workload.into();
         let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
         to_json(ClientHost { routes, names, clients: to_json(clients)? })
     }
