@@ -1,62 +1,57 @@
-//! Exactly what CI checks.
+//! `cargo xtask check`: everything that CI checks.
 
 use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
 
-use crate::cargo;
+use crate::command::{cargo, collect_errors, execute, target_directory};
+use crate::{scripts, test};
 
-/// One of the checks.
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Step {
-    /// The format of all source files
+    /// Check the formatting of Rust files
     Fmt,
-    /// Lints: a warning is an error
+    /// Run ruff, mypy and shellcheck on Python and shell files
+    Scripts,
+    /// Run Clippy with warnings denied
     Clippy,
-    /// All tests, on real clusters too
+    /// Build the API documentation with warnings denied
+    Doc,
+    /// Check the library without its default features
+    Features,
+    /// Test the example that is a separate workspace
+    Examples,
+    /// Run all tests of the workspace
     Test,
 }
 
-impl Step {
-    fn command(self) -> &'static [&'static str] {
-        match self {
-            Step::Fmt => &["fmt", "--all", "--check"],
-            Step::Clippy => &["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"],
-            Step::Test => &["test", "--workspace", "--no-fail-fast"],
-        }
-    }
-}
+/// Not a workspace member, because its build needs `protoc`.
+const RAFT_EXAMPLE: &str = "examples/raft-rs";
 
+/// Runs the given steps, or all steps if there is none.
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
-    steps.iter().try_for_each(|step| run_one(root, *step))
+    let steps = if steps.is_empty() { Step::value_variants() } else { steps };
+    collect_errors(steps.iter().map(|step| run_step(root, *step)))
 }
 
-/// All steps. Runs on real clusters last as long whatever else is done, so lints are looked for meanwhile.
-pub(crate) fn all(root: &Path) -> Result<(), String> {
-    run_one(root, Step::Fmt)?;
-    crate::run(cargo(root, &["test", "--workspace", "--no-run"]))?;
-    let clippy = cargo(root, Step::Clippy.command());
-    // Clusters have timeouts to meet, and lints have none.
-    let mut lints = Command::new("nice");
-    lints.args(["-n", "19"]).arg(clippy.get_program()).args(clippy.get_args()).current_dir(root);
-    // A folder of their own, or the tests would wait for its lock.
-    lints.env("CARGO_TARGET_DIR", root.join("target/lints")).env("CARGO_BUILD_JOBS", "1");
-    std::thread::scope(|scope| {
-        let lints = scope.spawn(|| crate::run(lints));
-        let tests = run_one(root, Step::Test);
-        tests.and(lints.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-    })
-}
-
-fn run_one(root: &Path, step: Step) -> Result<(), String> {
-    /// How many tests each program may run at a time.
-    const THREADS: &str = "RUST_TEST_THREADS";
-    let mut command = cargo(root, step.command());
-    if std::env::var_os(THREADS).is_none() {
-        // Those that take long have clusters of their own, and wait more than they work.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env(THREADS, (cores * 2).to_string());
+fn run_step(root: &Path, step: Step) -> Result<(), String> {
+    let command = |line: &str| -> Command { cargo(root, &line.split(' ').collect::<Vec<_>>()) };
+    let example = root.join(RAFT_EXAMPLE);
+    match step {
+        Step::Fmt => collect_errors([
+            execute(&mut command("fmt --all --check")),
+            execute(command("fmt --check").current_dir(example)),
+        ]),
+        Step::Scripts => scripts::lint(root),
+        Step::Clippy => execute(&mut command("clippy --workspace --all-targets --all-features --quiet -- -D warnings")),
+        Step::Doc => execute(command("doc --workspace --lib --no-deps --quiet").env("RUSTDOCFLAGS", "-D warnings")),
+        Step::Features => {
+            execute(&mut command("clippy -p duress -p own-system --no-default-features --quiet -- -D warnings"))
+        }
+        Step::Examples => {
+            execute(command("test --quiet").current_dir(example).env("CARGO_TARGET_DIR", target_directory(root)))
+        }
+        Step::Test => test::run(root, &[]),
     }
-    crate::run(command)
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cargo;
+use crate::command::cargo;
 
 /// Builds it, and puts it beside the release build, where that looks for it.
 pub(crate) fn run(root: &Path, processor: &str) -> Result<(), String> {
@@ -17,7 +17,7 @@ pub(crate) fn run(root: &Path, processor: &str) -> Result<(), String> {
         takes = format!("It takes `rustup target add {target}`, and {linker} with its C library");
         build.env(setting("LINKER"), linker);
     }
-    crate::run(build).map_err(|problem| format!("{problem}\n{takes}."))?;
+    crate::command::execute(&mut build).map_err(|problem| format!("{problem}\n{takes}."))?;
     let builds = root.join(std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from));
     let (from, to) = (builds.join(&target).join("release/duress"), builds.join(format!("release/duress-{processor}")));
     let bytes = std::fs::copy(&from, &to).map_err(|e| format!("can't copy {}: {e}", from.display()))?;

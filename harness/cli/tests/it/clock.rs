@@ -1,0 +1,108 @@
+//! `duress clock`: a skew that is held for a time ends, whoever is killed meanwhile.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Output, Stdio};
+
+use duress_testkit::requires;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::support::{duress, wait_until};
+
+/// A process with clocks; killed at the end.
+struct Sleeper(Child);
+
+impl Sleeper {
+    fn start() -> Sleeper {
+        Sleeper(Command::new("sleep").arg("60").spawn().expect("sleep"))
+    }
+
+    fn pid(&self) -> String {
+        self.0.id().to_string()
+    }
+
+    fn skewed(&self) -> bool {
+        let output = finished(&["clock", &self.pid(), "--json"]);
+        let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        state["replaced"].as_bool().expect("whether its clocks are replaced")
+    }
+}
+
+impl Drop for Sleeper {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn finished(args: &[&str]) -> Output {
+    duress(args).output().expect("duress runs")
+}
+
+/// Starts a skew of a minute and returns when it is in force: the process, and the one that it
+/// has hold the clocks.
+fn held(sleeper: &Sleeper) -> (Child, Pid) {
+    let mut holding = duress(&["clock", &sleeper.pid(), "--jump", "1h", "--for", "60s"]);
+    let holding = holding.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock");
+    wait_until("the clock is skewed", || sleeper.skewed());
+    let children = format!("/proc/{0}/task/{0}/children", holding.id());
+    let keeper = std::fs::read_to_string(children).expect("its children");
+    (holding, Pid::from_raw(keeper.trim().parse().expect("one child")))
+}
+
+#[requires("ptrace")]
+#[test]
+fn a_skew_ends_with_its_time() {
+    let sleeper = Sleeper::start();
+    let output = finished(&["clock", &sleeper.pid(), "--jump=-1h", "--for", "50ms"]);
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(String::from_utf8_lossy(&output.stderr).matches("timed waits may hang").count(), 1, "{output:?}");
+    assert!(said.contains("-3600000.0") && said.ends_with("true time\n"), "{said}");
+    assert!(!sleeper.skewed());
+}
+
+#[requires("ptrace")]
+#[test]
+fn a_child_that_is_forked_during_a_skew_has_it_once_and_is_reset() {
+    // After the first line of input, a forked subshell prints its process id and waits for more.
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "read _; (read pid _ </proc/self/stat; echo $pid; read _); :"]);
+    let mut parent = Sleeper(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh"));
+    let mut holder = duress(&["clock", &parent.pid(), "--tree", "--jump", "1h", "--for", "60s"]);
+    let holder = Sleeper(holder.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock"));
+    wait_until("the parent is skewed", || parent.skewed());
+    writeln!(parent.0.stdin.as_mut().expect("stdin")).expect("the shell reads");
+    let mut child = String::new();
+    BufReader::new(parent.0.stdout.as_mut().expect("stdout")).read_line(&mut child).expect("a process id");
+    let ahead = || {
+        let output = finished(&["clock", child.trim(), "--json"]);
+        let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        state["clocks"]["realtime"]["ahead_ns"].as_i64().expect("an offset")
+    };
+    assert_eq!(ahead(), 3_600_000_000_000);
+    drop(holder);
+    wait_until("the child is reset", || ahead() == 0);
+}
+
+#[requires("ptrace")]
+#[test]
+fn a_skew_ends_when_its_controller_is_killed() {
+    let sleeper = Sleeper::start();
+    let (mut holding, keeper) = held(&sleeper);
+    holding.kill().expect("SIGKILL");
+    holding.wait().expect("it is gone");
+    wait_until("the clock is true again", || !sleeper.skewed());
+    wait_until("the process that held it is gone", || kill(keeper, None).is_err());
+}
+
+#[requires("ptrace")]
+#[test]
+fn a_skew_ends_when_its_keeper_is_killed() {
+    let sleeper = Sleeper::start();
+    let (mut holding, keeper) = held(&sleeper);
+    kill(keeper, Signal::SIGKILL).expect("SIGKILL");
+    let status = holding.wait().expect("it ends");
+    assert_eq!(status.code(), Some(254));
+    assert!(!sleeper.skewed());
+}

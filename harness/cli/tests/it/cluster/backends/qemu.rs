@@ -1,0 +1,27 @@
+//! A single virtual machine with a custom disk image.
+
+use std::process::Command;
+
+use duress_testkit::requires;
+
+use super::{minimal_root, said};
+use crate::support::{duress, finish, share_machine};
+
+#[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*", "mke2fs", "etcd")]
+#[test]
+fn programs_run_from_a_user_disk_image() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let (root, disk) = (folder.path().join("root"), folder.path().join("disk"));
+    minimal_root(&root, &["etcd"]);
+    let made = Command::new("/sbin/mke2fs").args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&disk).arg("200M").status();
+    assert!(made.unwrap().success());
+    let out = folder.path().join("runs");
+    let mut command = duress(&["run", "examples/systems/etcd.yaml", "--world", "vm", "--time", "10s"]);
+    command.args(["--set", "target.nodes=1", "--set", "target.quorum=1", "--faults", "pause", "--out"]).arg(&out);
+    // On busy processors a write takes it seconds: with the usual timeout too few are answered for a verdict.
+    command.args(["--set", "target.client.timeout=20s"]);
+    command.args(["--set", "target.ready.within=4m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
+    let (code, words) = said(finish(command));
+    assert!(code == Some(0), "{words}");
+}

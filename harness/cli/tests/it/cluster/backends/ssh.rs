@@ -1,0 +1,156 @@
+//! The SSH backend, against servers that the tests start.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use duress_testkit::requires;
+use nix::sys::signal::Signal;
+
+use super::{holds, said, server};
+use crate::support::{BINARY, TIMEOUT, duress, eventually, finish, kill, share_machine, start};
+
+/// Keys and settings for a server in this folder, and a client that knows them. It tells its number, so that connections
+/// can be broken.
+fn prepare_ssh(folder: &Path, settings: &str) {
+    let at = |name: &str| folder.join(name).to_str().unwrap().to_owned();
+    for key in ["host", "user"] {
+        let made = Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f", &at(key)]).status();
+        assert!(made.unwrap().success());
+    }
+    let keys = format!("HostKey {}\nAuthorizedKeysFile {}\n", at("host"), at("user.pub"));
+    fs::write(at("settings"), format!("{settings}\n{keys}StrictModes no\nPidFile none\nUsePAM no\n")).unwrap();
+    let client = format!(
+        "#!/bin/sh\ncase $* in *--lasting*) echo $$ >>{}; esac\nexec ssh -F none -i {} -o UserKnownHostsFile={} -o StrictHostKeyChecking=accept-new \"$@\"\n",
+        at("numbers"),
+        at("user"),
+        at("known")
+    );
+    fs::write(at("client"), client).unwrap();
+    fs::set_permissions(at("client"), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
+#[test]
+fn hosts_behind_ssh_are_hosts_like_others() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    // Below the ports that the kernel hands out: one of those might be gone before the server has it.
+    let mut ports = 30_000 + (std::process::id() % 2_000) as u16..32_768;
+    let port = ports.find(|port| std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()).unwrap();
+    fs::create_dir(at("tmp")).unwrap();
+    prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
+    // Only root has that folder, and only root's server wants it.
+    let _ = fs::create_dir("/run/sshd");
+    let sshd = if Path::new("/usr/sbin/sshd").exists() { "/usr/sbin/sshd" } else { "sshd" };
+    let _server = server(Command::new(sshd).args(["-D", "-e", "-f", &at("settings")]), Path::new(&at("log")));
+    eventually(Duration::from_secs(20), || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), |up| *up);
+    let hosts = format!("hosts.ssh=['127.0.0.1:{port}']");
+    fs::write(at("hosts"), format!("# The only one.\n127.0.0.1:{port}\n")).unwrap();
+    holds("ssh", &[("DURESS_SSH", &at("client")), ("DURESS_HOSTS", &format!("@{}", at("hosts")))], &[]);
+    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    eventually(Duration::from_secs(20), left, Vec::is_empty);
+
+    // This program stays if it is asked to, and is not run from what somebody has put in its place.
+    let keeping = || {
+        let mut command = duress(&["run", "--world", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
+        command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
+        command.env("DURESS_SSH", at("client"));
+        said(finish(command))
+    };
+    assert_eq!(keeping().0, Some(0));
+    let kept = eventually(Duration::from_secs(20), left, |left| left.len() == 1).remove(0);
+    fs::rename(&kept, at("foreign")).unwrap();
+    std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
+    let (code, words) = keeping();
+    assert!(code == Some(254) && words.contains("is no folder of this user"), "{words}");
+
+    // A connection that breaks is made again, and nobody is the worse for it.
+    fs::remove_file(at("numbers")).unwrap();
+    let args = [
+        "run", "--world", "ssh", "--target", "paxos", "--nodes", "3", "--time", "8s", "--rate", "200", "--faults",
+        "pause",
+    ];
+    let mut command = duress(&args);
+    command.args(["--set", &hosts, "--out", &at("runs")]).env("DURESS_SSH", at("client"));
+    let run = std::thread::spawn(move || said(finish(command)));
+    let log = folder.path().join("runs/paxos-register/latest/duress.log");
+    let logged = |what: &str| fs::read_to_string(&log).is_ok_and(|log| log.contains(what));
+    eventually(TIMEOUT, || logged("wall clock of n3") || run.is_finished(), |up| *up);
+    assert!(!run.is_finished(), "it ended too soon: {:?}", run.join());
+    std::thread::sleep(Duration::from_secs(2));
+    let numbers = fs::read_to_string(at("numbers")).unwrap();
+    kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
+    let (code, words) = run.join().unwrap();
+    assert!(code == Some(0) && words.contains("was gone for"), "{words}");
+}
+
+#[requires("userns", "root", "sshd", "ssh-keygen", "nft", "ip")]
+#[test]
+fn hosts_can_stay_on_their_own_network() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    fs::create_dir(at("tmp")).unwrap();
+    prepare_ssh(folder.path(), &format!("Port 22\nSetEnv TMPDIR={}", at("tmp")));
+    let lan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/lan.sh");
+    let mut namespaces = Command::new("unshare");
+    namespaces.args(["--net", "--mount-proc", "--pid", "--fork", "--kill-child", "sh"]).arg(lan).args(["3", &at("")]);
+    let lan = start(namespaces.stdin(Stdio::null()).stderr(fs::File::create(at("log")).unwrap()));
+    let inside = || fs::read_to_string(format!("/proc/{0}/task/{0}/children", lan.0.id())).unwrap().trim().to_owned();
+    let inside = eventually(Duration::from_secs(10), inside, |child| !child.is_empty());
+    // What is said from beside the hosts, and by the first of them.
+    let beside = |program: &str, args: &[&str]| {
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--target", &inside, program]).args(args).env("DURESS_SSH", at("client"));
+        command.current_dir(folder.path());
+        command
+    };
+    let first = |words: &str| said(beside(&at("client"), &["198.51.100.1", words]).output().unwrap());
+    eventually(Duration::from_secs(20), || first("true"), |(code, _)| *code == Some(0));
+
+    let scenario = "{target: {kind: paxos, nodes: 3}, time: 4s, limits: {min_ok: 1}, faults: [{at: 1s, lasts: 2s, \
+                    partition: {links: [[n1, n2], [c1, n1]], one_way: true}}, {at: 1500ms, lasts: 1s, loss: {grudge: halves, \
+                    share: 30%}}], hosts: {ssh: [198.51.100.1, 198.51.100.2, 198.51.100.3], network: host}}";
+    fs::write(at("lan.yaml"), scenario).unwrap();
+    let duress = |args: &[&str]| {
+        beside(BINARY, &[&["run", "lan.yaml", "--world", "ssh", "--seed", "1", "--rate", "200"], args].concat())
+    };
+    let (code, words) = said(finish(duress(&[])));
+    assert!(code == Some(0) && words.contains("2 faults proven and healed"), "{code:?} {words}");
+    // One that does nothing is found out.
+    // The probes are repeated for seconds before they contradict a fault, so this one has to last.
+    let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
+    let mut idle = duress(&["--time", "16s", "--set", long]);
+    idle.env("DURESS_TEST_SABOTAGE", "partition");
+    let (code, words) = said(finish(idle));
+    assert!(code == Some(2) && words.contains("carries frames though it is cut"), "{code:?} {words}");
+    for (args, why) in [
+        (["--faults", "partition,delay"], "faults of frames (delay) need a network of Duress's own"),
+        (["--nodes", "5"], "5 nodes with `network: host` need 5 hosts, and 3 are named"),
+        (["--set", "clients=2"], "add `clients: 1`"),
+    ] {
+        let (code, words) = said(finish(duress(&args)));
+        assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{code:?} {words}");
+    }
+
+    // Nothing is left of a cut whose controller is killed.
+    let tables = || first("PATH=$PATH:/usr/sbin nft list tables").1;
+    assert_eq!(tables(), "");
+    // It stands for as long as anybody may need to log in and look.
+    let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
+    let log = fs::File::create(at("said")).unwrap();
+    let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(log.try_clone().unwrap()).stderr(log));
+    let look = || (tables(), run.0.try_wait().unwrap());
+    let (seen, ended) =
+        eventually(TIMEOUT, look, |(tables, ended)| tables.contains("inet duress-run-") || ended.is_some());
+    assert_eq!(ended, None, "{seen}{}", fs::read_to_string(at("said")).unwrap());
+    run.0.kill().unwrap();
+    run.0.wait().unwrap();
+    eventually(Duration::from_secs(20), tables, String::is_empty);
+    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    eventually(Duration::from_secs(60), left, Vec::is_empty);
+}

@@ -1,0 +1,150 @@
+//! A controller that dies takes its cluster and its faults with it, whenever it dies.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::Kind;
+use duress_testkit::requires;
+use nix::sys::signal::Signal;
+
+use crate::cluster::fault_kinds::{all, scripted};
+use crate::support::{
+    duress, eventually, family, finish, kill, machine, marked, printed, reap, reserve_machine, start, started,
+};
+
+/// How many runs are killed, and how many at a time.
+const RUNS: u64 = 100;
+const AT_A_TIME: u64 = 4;
+/// How many faults each has.
+const FAULTS: u64 = 4;
+/// A run is killed within so long of its start, or of its first fault.
+const LATEST: Duration = Duration::from_millis(1000);
+
+/// Four kinds of faults that come soon and stay long: every kind has its turns.
+fn faults(kinds: &[Kind], seed: Seed, run: u64) -> Vec<Kind> {
+    let first = seed.decide(&[run / kinds.len() as u64, 0]).below(kinds.len() as u64);
+    let step = 1 + seed.decide(&[run / kinds.len() as u64, 1]).below(kinds.len() as u64 / FAULTS - 1);
+    (0..FAULTS).map(|number| kinds[((run + first + number * step) % kinds.len() as u64) as usize]).collect()
+}
+
+/// A run with these faults, killed at a moment; whether it got as far as a fault in force.
+fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
+    let mark = format!("DURESS_TEST_MARK=kill-{}-{run}", std::process::id());
+    let (name, value) = mark.split_once('=').unwrap();
+    let kinds = faults(kinds, seed, run);
+    let at = |number: usize| format!("at: {}ms, lasts: 10s", 20 + 30 * number);
+    let faults: Vec<String> =
+        kinds.iter().enumerate().map(|(number, kind)| format!("{{{}, {}}}", at(number), scripted(*kind))).collect();
+    let faults = format!("faults=[{}]", faults.join(", "));
+    let out = directory.join(run.to_string());
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "200", "--time", "20s", "--set", &faults]);
+    command.arg("--out").arg(&out).env(name, value).env("XDG_RUNTIME_DIR", directory.join("runtime"));
+    command.env("TMPDIR", directory.join("temporary"));
+    let mut child = start(command.stdout(Stdio::null()).stderr(Stdio::null()));
+    let moment = seed.decide(&[run, 2]).between(Duration::ZERO, LATEST);
+    let latest = out.join("paxos-register/latest");
+    let history = || std::fs::read_to_string(latest.join("history.jsonl"));
+    let hurt = |history: String| history.contains("\"evidence\"");
+    // On a busy machine the start alone takes seconds, so only every third run is killed by the clock alone.
+    if !run.is_multiple_of(3) {
+        let begun = || history().is_ok_and(hurt) || child.0.try_wait().unwrap().is_some();
+        eventually(Duration::from_secs(120), begun, |begun| *begun);
+    }
+    std::thread::sleep(moment);
+    child.0.kill().unwrap();
+    reap(&mut child, Duration::from_secs(5));
+    eventually(Duration::from_secs(10), || marked(&mark), Vec::is_empty);
+
+    // What it left can be read, and is judged for what it is: cut short.
+    let Ok(history) = history() else { return false };
+    let check = finish(duress(&["check", latest.to_str().unwrap()]));
+    let said = printed(&check);
+    // A disk that lies about its syncs may have made a cluster lose data by then.
+    let broken = kinds.contains(&Kind::SyncLies) && check.status.code() == Some(1);
+    assert!(check.status.code() == Some(2) || broken, "{kinds:?}, killed after {moment:?}: {said}");
+    hurt(history)
+}
+
+/// Control groups of ours.
+fn cgroups(under: &Path) -> Vec<std::path::PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(under).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            if entry.file_name().to_str().is_some_and(|name| name.starts_with("duress-")) {
+                found.push(entry.path());
+            }
+            found.extend(cgroups(&entry.path()));
+        }
+    }
+    found
+}
+
+#[requires("userns", "fuse")]
+#[test]
+fn a_kill_at_any_moment_leaves_nothing_behind() {
+    let _machine = reserve_machine();
+    let before = machine();
+    let out = tempfile::tempdir().unwrap();
+    for directory in ["runtime", "temporary"] {
+        std::fs::create_dir(out.path().join(directory)).unwrap();
+    }
+    let seed = Seed(std::process::id().into());
+    println!("seed of the moments and faults: {}", seed.0);
+    let kinds = all();
+    let (next, hurt) = (AtomicU64::new(0), AtomicU64::new(0));
+    std::thread::scope(|scope| {
+        for _ in 0..AT_A_TIME {
+            scope.spawn(|| {
+                loop {
+                    let run = next.fetch_add(1, Ordering::Relaxed);
+                    if run >= RUNS {
+                        return;
+                    }
+                    hurt.fetch_add(u64::from(killed(out.path(), &kinds, seed, run)), Ordering::Relaxed);
+                }
+            });
+        }
+    });
+    let hurt = hurt.into_inner();
+    assert!(hurt >= RUNS / 2, "only {hurt} of {RUNS} runs were killed during a fault");
+    // No mount, no interface, no control group, no file outside the run's directory.
+    assert_eq!(machine(), before);
+    assert_eq!(cgroups(Path::new("/sys/fs/cgroup")), Vec::<std::path::PathBuf>::new());
+    for directory in ["runtime", "temporary"] {
+        let left: Vec<_> = std::fs::read_dir(out.path().join(directory)).unwrap().map(|e| e.unwrap().path()).collect();
+        assert!(left.is_empty(), "{left:?}");
+    }
+    let cleanup = finish(duress(&["cleanup", "--dry-run"]));
+    let said = String::from_utf8_lossy(&cleanup.stdout);
+    // It looks at the whole machine, where somebody else's controller may just have died.
+    let ours = |line: &str| line.contains("would undo: process") && line.contains(out.path().to_str().unwrap());
+    assert!(cleanup.status.success() && !said.lines().any(ours), "{said}");
+    // The next run is as if nothing had been.
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "200", "--time", "2s", "--faults", "none"]);
+    command.arg("--out").arg(out.path().join("next"));
+    let output = finish(command);
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
+}
+
+#[requires("userns", "fuse")]
+#[test]
+fn a_kill_while_it_waits_for_its_own_disks_leaves_nothing_behind() {
+    let _machine = reserve_machine();
+    let out = tempfile::tempdir().unwrap();
+    // Each call of the probes takes so long that the kill comes in the midst of one.
+    let faults = "faults=[{at: 0s, lasts: 10s, slow-disk: {who: all, by: 800ms}}]";
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "20s", "--set", faults]);
+    let mut child = start(command.arg("--out").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
+    let history = out.path().join("paxos-register/latest/history.jsonl");
+    let begun = |history: &String| history.contains("slow-disk");
+    eventually(Duration::from_secs(30), || std::fs::read_to_string(&history).unwrap_or_default(), begun);
+    let all = family(child.0.id());
+    assert!(all.len() > 3, "the nodes are there: {all:?}");
+    kill(child.0.id(), Signal::SIGKILL);
+    reap(&mut child, Duration::from_secs(5));
+    let left = || all.iter().filter(|(pid, start)| started(*pid).as_ref() == Some(start)).collect::<Vec<_>>();
+    eventually(Duration::from_secs(15), left, Vec::is_empty);
+}

@@ -1,0 +1,69 @@
+//! Crash loops and memory exhaustion under full load.
+
+use duress_testkit::requires;
+
+use crate::cluster::overlapping_faults::valid;
+use crate::support::{duress, finish, reserve_machine, retry};
+
+/// A figure of the evidence for the end (or start) of a fault.
+fn figure(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
+    let mut events = history.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+    let evidence = events
+        .find(|event| event["type"] == "evidence" && event["fault"] == fault && event["stage"] == stage)
+        .unwrap_or_else(|| panic!("no evidence for the {stage} of fault {fault}"));
+    evidence["measured"][name].as_f64().unwrap_or_else(|| panic!("no {name} in {evidence}"))
+}
+
+#[requires("userns")]
+#[test]
+fn what_overlaps_is_proven_and_healed() {
+    let _machine = reserve_machine();
+    let history = valid(
+        "6s",
+        "500",
+        "{at: 300ms, lasts: 3s, slow: {who: n2, share: 20%}},
+         {at: 900ms, lasts: 500ms, pause: n2},
+         {at: 1s, lasts: 1s, slow: {who: n2, share: 50%}},
+         {at: 500ms, lasts: 2s, crash-loop: {who: n1, every: 30ms}},
+         {at: 1s, lasts: 500ms, crash: n1},
+         {at: 700ms, lasts: 2500ms, descriptors: {who: n3, spare: 1}},
+         {at: 1500ms, lasts: 500ms, crash: n3},
+         {at: 4500ms, lasts: 500ms, crash: all}",
+    );
+    let lives = figure(&history, 4, "end", "lives_n1");
+    assert!(lives >= 10.0, "{lives} lives in 2 s");
+    assert!(figure(&history, 6, "start", "connections_waiting_n3") >= 1.0);
+    let stopped = figure(&history, 1, "start", "stopped_share_n2");
+    assert!((0.5..1.0).contains(&stopped), "stopped for {stopped} of the time");
+}
+
+#[requires("userns")]
+#[test]
+fn a_node_that_dies_of_want_of_memory_is_the_fault_s_victim_and_comes_back() {
+    let _machine = reserve_machine();
+    // A page more is not enough for a longer log, which a busy node wants sooner or later.
+    retry("a node that runs out of memory", 6, |_| {
+        let history = valid("4s", "100000", "{at: 300ms, lasts: 2500ms, memory: {who: all, headroom: 4KB}}");
+        let died =
+            ["n1", "n2", "n3"].map(|node| figure(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
+        assert!(!history.contains("nobody asked it to"), "an unscheduled end is on record");
+        (died > 0.0).then_some(())
+    });
+}
+
+/// Starting a node and moving another took the same two locks in opposite orders.
+#[requires("userns")]
+#[test]
+fn a_run_ends_in_which_a_node_moves_while_others_start() {
+    let _machine = reserve_machine();
+    let out = tempfile::tempdir().unwrap();
+    let moves: String = (1..=12).map(|n| format!(", {{at: {}ms, lasts: 10ms, new-address: n2}}", n * 250)).collect();
+    let faults = format!("faults=[{{at: 0s, lasts: 3500ms, crash-loop: {{who: [n1, n3], every: 1ms}}}}{moves}]");
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
+    command.arg("--out").arg(out.path());
+    let output = finish(command);
+    // On a busy machine the moves run into each other, and are not all proven.
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+    let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap();
+    assert!(history.contains(" at 10.86.1.2"), "n2 never moved");
+}

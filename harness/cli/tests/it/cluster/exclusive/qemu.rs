@@ -1,0 +1,51 @@
+//! The virtual machine backend. Emulated clusters miss their timeouts beside other clusters.
+
+use std::fs;
+
+use duress_testkit::requires;
+
+use crate::cluster::backends::{holds, said};
+use crate::support::{duress, finish, reserve_machine};
+
+/// What only a machine can do.
+const MACHINES: &str = "
+target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
+workload: {kind: register, concurrency: 2, rate: 100}
+hosts: {clocks: machine, memory_mb: 128}
+time: 12s
+faults:
+  - {at: 0s, lasts: 2s, clock-jump: {who: n3, by: -1h}}
+  - {at: 1s, lasts: 2s, clock-rate: {who: n3, by: 50050ppm, clocks: all}}
+  - {at: 1s, lasts: 3s, suspend: n1}
+  - {at: 5s, lasts: 2s, power-loss: n2}
+";
+
+#[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
+#[test]
+fn virtual_machines_are_hosts_like_others() {
+    // Emulated machines work more than they wait: beside other clusters they miss their timeouts.
+    let _machine = reserve_machine();
+    holds("vm", &[], &[]);
+}
+
+#[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
+#[test]
+fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
+    let _machine = reserve_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("runs");
+    let scenario = folder.path().join("machines.yaml");
+    fs::write(&scenario, MACHINES).unwrap();
+    let mut command = duress(&["run", scenario.to_str().unwrap(), "--world", "vm", "--out"]);
+    command.arg(&out);
+    let (code, words) = said(finish(command));
+    assert!(code == Some(0) && words.contains("4 faults proven and healed"), "{words}");
+    let history = fs::read_to_string(out.join("machines/latest/history.jsonl")).unwrap();
+    assert!(history.contains("the machine of n1 stands still") && history.contains("n2: its machine is off"));
+    assert!(!history.contains("(asked"), "no process has clocks of its own");
+    for (world, why) in [("vm", "(clock-freeze) need the clocks of a process"), ("local", "takes `--world vm`")] {
+        let command = duress(&["run", scenario.to_str().unwrap(), "--world", world, "--faults", "clock-freeze"]);
+        let (code, words) = said(finish(command));
+        assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{words}");
+    }
+}

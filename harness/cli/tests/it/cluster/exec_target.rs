@@ -1,0 +1,139 @@
+//! Somebody else's programs as a target: the example that is shipped, and what goes wrong with others.
+
+use std::path::{Path, PathBuf};
+
+use duress_testkit::requires;
+
+use crate::support::{assert_verdict, duress, finish, printed, real, share_machine, stored_results};
+
+const KV: &str = "examples/own-program/kv.yaml";
+
+#[requires("userns", "python3")]
+#[test]
+fn the_python_store_is_linearizable() {
+    real("examples/own-program/kv.yaml --time 10s --seed 1").valid("linearizable").and("node-ends", "valid");
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn local_reads_of_the_python_store_are_stale() {
+    real("examples/own-program/kv.yaml --time 8s --seed 1")
+        .set("target.environment.READS=local")
+        .invalid("linearizable");
+}
+
+/// A scenario of nodes in shell, whose client says yes to everything.
+fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
+    let answer = r#"while read -r q; do echo "{\"type\": \"ok\", \"value\": null}"; done"#;
+    let client = format!("  client:\n    command: [sh, -c, '{answer}']\n");
+    let target = format!("target:\n  kind: exec\n  nodes: 2\n  command: [sh, -c, '{node}']\n{client}{more}");
+    let path = folder.join("shell.yaml");
+    let rest = "workload: {kind: register, rate: 50, mix: {read: 1}}\ntime: 2s\nfaults: []\n";
+    std::fs::write(&path, format!("{target}{rest}")).unwrap();
+    path
+}
+
+/// What a run of it says, and its exit code.
+fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
+    let args = ["run", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
+    let output = finish(duress(&args));
+    let said = printed(&output);
+    (output.status.code(), said)
+}
+
+#[requires("userns")]
+#[test]
+fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    // The second node dies of a signal when it has run for a while, once.
+    let node = r#"[ {name} = n1 ] || [ -e died ] || { touch died; sleep 1.5; kill -SEGV $$; }; exec sleep 1000"#;
+    let (code, said) = run(&scenario(folder.path(), node, ""), folder.path());
+    assert_eq!(code, Some(1), "{said}");
+    assert_verdict(&stored_results(&folder.path().join("shell/latest")), "node-ends", "invalid");
+    assert!(said.contains("n2 ended: signal: 11 (SIGSEGV)"), "{said}");
+    let (code, said) = run(&scenario(folder.path(), node, "  ends: expected\n"), folder.path());
+    assert_eq!(code, Some(0), "{said}");
+}
+
+/// Nodes that clients don't ask: they have names of their own, and can be hit by them.
+#[requires("userns")]
+#[test]
+fn further_nodes_have_groups() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let store =
+        "  groups: {store: {nodes: 2, command: [sh, -c, 'echo I am {name}, {index} of {store}; exec sleep 1000']}}\n";
+    let path = scenario(folder.path(), "echo behind me are {store/ /{name}}; exec sleep 1000", store);
+    let out = folder.path().to_str().unwrap();
+    let crash = "faults=[{at: 500ms, lasts: 500ms, crash: store}]";
+    let args = ["run", path.to_str().unwrap(), "--seed", "1", "--out", out, "--set", crash];
+    let output = finish(duress(&args));
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(0), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(said.contains("1 fault proven and healed"), "{said}");
+    let log =
+        |node: &str| std::fs::read_to_string(folder.path().join("shell/latest/nodes").join(node).join("log")).unwrap();
+    assert_eq!(log("n2"), "behind me are store1 store2\n");
+    let lives = log("store2").lines().filter(|line| line.starts_with("I am store2, 2 of 10.")).count();
+    assert_eq!(lives, 2, "{}", log("store2"));
+}
+
+/// One that is asked to end may do what it has to do before.
+#[requires("userns")]
+#[test]
+fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let node = r#"trap "sleep 0.2; echo {name} says goodbye; exit 0" INT; while :; do sleep 0.01; done"#;
+    let more = r#"  stop: {signal: INT, within: 1s}
+  groups: {deaf: {command: [sh, -c, "trap \"\" INT; exec sleep 1000"], stop: {signal: INT, within: 300ms}}}
+"#;
+    let path = scenario(folder.path(), node, more);
+    let faults = "faults=[{at: 500ms, lasts: 300ms, shutdown: [n1, deaf1]}]";
+    let args =
+        ["run", path.to_str().unwrap(), "--seed", "1", "--out", folder.path().to_str().unwrap(), "--set", faults];
+    let output = finish(duress(&args));
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(0), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    let run = folder.path().join("shell/latest");
+    assert_eq!(std::fs::read_to_string(run.join("nodes/n1/log")).unwrap(), "n1 says goodbye\n");
+    let history = std::fs::read_to_string(run.join("history.jsonl")).unwrap();
+    let evidence = history.lines().find(|line| line.contains("\"evidence\"")).unwrap();
+    assert!(evidence.contains("after it was asked to (exit status: 0)"), "{evidence}");
+    assert!(evidence.contains("deaf1 didn't end within 300ms and was killed"), "{evidence}");
+}
+
+#[requires("userns")]
+#[test]
+fn a_node_that_does_not_come_up_says_why() {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let more = "  ready: {log: ready, within: 3s}\n";
+    for (node, words) in [
+        ("echo no such option: --prot; exit 2", ["ended before it was ready", "no such option: --prot"]),
+        ("echo waiting for a quorum; exec sleep 1000", ["was not ready within 3 s", "waiting for a quorum"]),
+    ] {
+        let (code, said) = run(&scenario(folder.path(), node, more), folder.path());
+        assert_eq!(code, Some(254), "{said}");
+        // What the harness says is in its log, which the user is shown the way to.
+        let log = std::fs::read_to_string(folder.path().join("shell/latest/duress.log")).unwrap_or_default();
+        assert!(words.iter().all(|word| said.contains(word) || log.contains(word)), "{said}\n{log}");
+    }
+}
+
+#[test]
+fn mistakes_are_told_with_their_place_and_what_cannot_be_simulated_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = scenario(folder.path(), "exec sleep 1000", "  environment: {PEERS: \"{nodse}\"}\n");
+    let said = finish(duress(&["schedule", path.to_str().unwrap()]));
+    let words = String::from_utf8_lossy(&said.stderr).into_owned();
+    assert_eq!(said.status.code(), Some(255), "{words}");
+    assert!(words.contains("shell.yaml:7") && words.contains("no placeholder `{nodse}`"), "{words}");
+    for command in [&["hunt", KV][..], &["run", KV, "--world", "sim"]] {
+        let said = finish(duress(command));
+        let words = String::from_utf8_lossy(&said.stderr).into_owned();
+        assert_eq!(said.status.code(), Some(255), "{words}");
+        assert!(words.contains("real programs") && words.contains("duress run"), "{words}");
+    }
+}

@@ -1,0 +1,125 @@
+//! Runs that are interrupted, lose their terminal or cannot write their output.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use duress_testkit::requires;
+use nix::sys::signal::Signal;
+
+use crate::support::{BINARY, duress, eventually, finish, kill, marked, reap, root, share_machine, start};
+
+/// A run that somebody has stopped by these signals, one after the other, once it was under way: how it
+/// ended, what it said, and where it is kept.
+fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) {
+    let mark = format!("DURESS_TEST_MARK=interrupt-{}-{signals:?}", std::process::id());
+    let (name, value) = mark.split_once('=').unwrap();
+    // Whoever runs the tests may have had SIGHUP ignored, as nohup(1) does; then runs would ignore it, too.
+    let mut command = std::process::Command::new("env");
+    command.args(["--default-signal=HUP", BINARY, "run", "--time", "60s", "--rate", "500", "--nodes", "3", "--out"]);
+    let mut child = start(
+        command
+            .arg(out)
+            .current_dir(root())
+            .stdin(Stdio::null())
+            .env(name, value)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null()),
+    );
+    let run = out.join("paxos-register/latest");
+    let text = || std::fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
+    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 500);
+    signals.iter().for_each(|signal| kill(child.0.id(), *signal));
+    let status = reap(&mut child, Duration::from_secs(40));
+    let mut said = String::new();
+    std::io::Read::read_to_string(&mut child.0.stdout.take().unwrap(), &mut said).unwrap();
+    assert!(marked(&mark).is_empty());
+    (status.code(), said, run)
+}
+
+#[requires("userns")]
+#[test]
+fn what_was_cut_short_is_unknown_whoever_did_it() {
+    let _machine = share_machine();
+    for signals in [
+        &[Signal::SIGINT][..],
+        &[Signal::SIGTERM],
+        &[Signal::SIGHUP],
+        &[Signal::SIGINT, Signal::SIGINT, Signal::SIGINT],
+    ] {
+        let out = tempfile::tempdir().unwrap();
+        let (code, said, run) = stopped_by(out.path(), signals);
+        assert_eq!(code, Some(2), "{signals:?}: {said}");
+        // A second signal may come while the run is judged, and then there is no verdict at all.
+        let told = said.contains("UNKNOWN") && said.contains("cut short");
+        assert!((told || signals.len() > 1) && !said.contains("VALID:"), "{signals:?}: {said}");
+        // And so it stays, whatever it is judged by.
+        for more in [&[][..], &["--model", "register"]] {
+            let check = duress(&[&["check", run.to_str().unwrap()], more].concat());
+            let check = finish(check);
+            assert_eq!(check.status.code(), Some(2), "{signals:?}: {}", String::from_utf8_lossy(&check.stdout));
+        }
+    }
+}
+
+#[requires("userns", "script")]
+#[test]
+fn a_closed_terminal_ends_a_run_like_ctrl_c() {
+    let _machine = share_machine();
+    let out = tempfile::tempdir().unwrap();
+    let binary = BINARY;
+    let command = format!(
+        "exec env --default-signal=HUP {binary} run --time 60s --rate 500 --nodes 3 --out {}",
+        out.path().display()
+    );
+    // script(1) is the terminal: when it is killed, nobody is there any more.
+    let mut terminal = std::process::Command::new("script");
+    let terminal = terminal.args(["--quiet", "--command", &command, "/dev/null"]).current_dir(root());
+    let mut terminal = start(terminal.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()));
+    let run = out.path().join("paxos-register/latest");
+    let text = || std::fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
+    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 500);
+    kill(terminal.0.id(), Signal::SIGKILL);
+    reap(&mut terminal, Duration::from_secs(5));
+    let results = || std::fs::read_to_string(run.join("results.json")).unwrap_or_default();
+    let results = eventually(Duration::from_secs(40), results, |text| text.ends_with("}\n"));
+    assert!(results.contains("cut short"), "{results}");
+    assert!(std::fs::read_to_string(run.join("run.json")).unwrap().contains("\"interrupted\": true"));
+}
+
+#[requires("userns")]
+#[test]
+fn a_run_goes_on_though_nobody_reads_what_it_says() {
+    let _machine = share_machine();
+    let out = tempfile::tempdir().unwrap();
+    let run = || {
+        duress(&[
+            "run",
+            "--time",
+            "1s",
+            "--rate",
+            "300",
+            "--nodes",
+            "3",
+            "--faults",
+            "none",
+            "--out",
+            out.path().to_str().unwrap(),
+        ])
+    };
+    let results = out.path().join("paxos-register/latest/results.json");
+    // A pipe without a reader.
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let status = reap(&mut start(run().stdout(writer)), Duration::from_secs(60));
+    assert_eq!(status.code(), Some(0));
+    assert!(std::fs::read_to_string(&results).unwrap().contains("\"verdict\": \"valid\""));
+    // A full disk.
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    let mut child = start(run().stdout(full).stderr(Stdio::piped()));
+    let status = reap(&mut child, Duration::from_secs(60));
+    let mut said = String::new();
+    std::io::Read::read_to_string(&mut child.0.stderr.take().unwrap(), &mut said).unwrap();
+    assert_eq!(status.code(), Some(254), "{said}");
+    assert!(said.contains("standard output can't be written") && said.contains("all of it is in"), "{said}");
+}

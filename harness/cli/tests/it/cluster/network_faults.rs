@@ -1,0 +1,140 @@
+//! Faults of links on real clusters: each is proven and captured, and none makes the bundled cluster
+//! break a promise.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use duress_testkit::requires;
+use nix::sys::ptrace;
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
+
+use crate::support::{duress, eventually, family, finish, printed, real, reap, share_machine, start};
+
+/// Every kind, on both directions of one link.
+const KINDS: &[(&str, &str)] = &[
+    ("loss", "share: 10%"),
+    ("delay", "by: 10ms, jitter: 3ms, shape: normal"),
+    ("reorder", "share: 10%, by: 5ms"),
+    ("duplicate", "share: 10%"),
+    ("corrupt", "share: 10%"),
+    ("corrupt", "share: 10%, checksum: right"),
+    ("bandwidth", "rate: 1mbit"),
+    ("black-hole", "above: 500"),
+    ("reset", ""),
+    ("flap", "every: 40ms"),
+];
+
+/// All kinds one after the other, as the value of `faults`, and how long that takes.
+fn one_after_the_other() -> (String, String) {
+    let mut faults = Vec::new();
+    let mut at = 300;
+    for (kind, measures) in KINDS {
+        let comma = if measures.is_empty() { "" } else { ", " };
+        faults.push(format!("{{at: {at}ms, lasts: 200ms, {kind}: {{links: [[n1, n2]]{comma}{measures}}}}}"));
+        at += 700;
+    }
+    // One way, and only at the end of the run.
+    faults.push(format!("{{at: {at}ms, lasts: 200ms, partition: half-open}}"));
+    (format!("faults=[{}]", faults.join(", ")), format!("{}ms", at + 1000))
+}
+
+#[requires("userns")]
+#[test]
+fn paxos_survives_a_rough_network() {
+    real("examples/paxos-rough-network.yaml --rate 300").valid("linearizable").prints("5 faults proven and healed");
+}
+
+/// One run with every kind of fault, and a capture of it.
+#[requires("userns", "tshark")]
+#[test]
+fn every_fault_of_links_is_proven_and_captured() {
+    let _machine = share_machine();
+    let (faults, time) = one_after_the_other();
+    let out = tempfile::tempdir().unwrap();
+    let path = out.path().to_str().unwrap();
+    let command =
+        duress(&["run", "--time", &time, "--nodes", "3", "--rate", "500", "--pcap", "--set", &faults, "--out", path]);
+    let output = finish(command);
+    let said = printed(&output);
+    assert_eq!(output.status.code(), Some(0), "{said}");
+    let proven = format!("{} faults proven and healed", KINDS.len() + 1);
+    assert!(said.contains(&proven), "{said}");
+    let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
+    read_capture(&run.join("capture.pcapng"));
+}
+
+/// What the capture must tell: the faults, and what became of frames.
+fn read_capture(path: &Path) {
+    let mut reader = Command::new("tshark");
+    reader.arg("-r").arg(path).args(["-Y", "frame.comment", "-T", "fields", "-e", "frame.comment"]);
+    let output = finish(reader);
+    let comments = String::from_utf8_lossy(&output.stdout);
+    for wanted in [
+        "fault 1 starts: loss of 10%: n1 <-> n2 (links)",
+        "fault 1 ends: loss",
+        "n1 -> n2: loss of 10%; n2 -> n1: loss of 10%",
+        "dropped: loss",
+        "dropped: black hole",
+        "dropped: its connection is reset",
+        "forged: reset",
+        "dropped: the link flaps and is cut",
+        "dropped: the link is cut",
+        "duplicated",
+        "corrupted, checksum left wrong",
+        "corrupted, checksum made right",
+        "delayed by 5ms to be overtaken",
+        "end of the capture: ",
+    ] {
+        assert!(comments.lines().any(|comment| comment.contains(wanted)), "no comment says {wanted:?}");
+    }
+}
+
+/// Keeps the thread that carries a run's frames from the processor for so long, as a busy machine may.
+fn hold_up_the_fabric(run: u32, time: Duration) {
+    let threads = |(pid, _)| std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let is_fabric = |thread: &std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.trim() == "fabric")
+    };
+    let fabric = family(run).into_iter().flat_map(threads).find(is_fabric).expect("a thread of that name");
+    let fabric = Pid::from_raw(fabric.file_name().to_str().unwrap().parse().unwrap());
+    ptrace::seize(fabric, ptrace::Options::empty()).unwrap();
+    ptrace::interrupt(fabric).unwrap();
+    waitpid(fabric, Some(WaitPidFlag::__WALL)).unwrap();
+    std::thread::sleep(time);
+    ptrace::detach(fabric, None).unwrap();
+}
+
+/// Runs a fault whose heal is measured while no frame passes.
+fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
+    let out = tempfile::tempdir().unwrap();
+    let faults = format!("faults=[{{at: 0s, lasts: 700ms, {fault}}}]");
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "5s", "--set", &faults]);
+    let mut run = start(command.arg("--out").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
+    let evidence = || {
+        let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl"));
+        let history = history.unwrap_or_default();
+        history.lines().filter(|line| line.contains("\"evidence\"")).map(String::from).collect::<Vec<_>>()
+    };
+    eventually(Duration::from_secs(60), evidence, |evidence| !evidence.is_empty());
+    hold_up_the_fabric(run.0.id(), held_up);
+    let status = reap(&mut run, Duration::from_secs(120));
+    assert_eq!(status.code(), Some(0), "{:#?}", evidence());
+}
+
+#[requires("userns")]
+#[test]
+fn probes_that_are_late_are_not_taken_for_lost() {
+    let _machine = share_machine();
+    healed_on_a_busy_machine("partition: {links: [[n1, n2]]}", Duration::from_millis(1300));
+    healed_on_a_busy_machine("new-address: n1", Duration::from_secs(2));
+}
+
+#[requires("userns")]
+#[test]
+fn a_node_that_is_cut_off_is_seen_to_move() {
+    let cut = "{at: 0s, lasts: 3s, partition: {links: [[n1, n2], [n1, n3], [n1, c1], [n1, c2]]}}";
+    let faults = format!("faults=[{cut}, {{at: 500ms, lasts: 500ms, new-address: n1}}]");
+    real("--nodes 3 --rate 50 --time 4s").set(&faults).valid("faults-proven").prints("2 faults proven");
+}

@@ -1,0 +1,46 @@
+//! Overlapping faults on a real cluster.
+
+use duress_testkit::requires;
+
+use crate::support::{duress, finish, printed, share_machine};
+
+/// A run of three nodes under these faults, which must be valid: its history.
+pub(super) fn valid(time: &str, rate: &str, faults: &str) -> String {
+    let out = tempfile::tempdir().unwrap();
+    let faults = format!("faults=[{}]", faults.replace('\n', ""));
+    let mut command = duress(&["run", "--time", time, "--nodes", "3", "--rate", rate, "--set", &faults]);
+    command.arg("--out").arg(out.path());
+    let output = finish(command);
+    let said = printed(&output);
+    assert_eq!(output.status.code(), Some(0), "{said}");
+    std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap()
+}
+
+#[requires("userns", "fuse")]
+#[test]
+fn one_fault_does_not_spoil_the_proof_of_another() {
+    let _machine = share_machine();
+    // The probe of the slow disk's heal writes to the file that shows the power loss. The loop starts a node that can't read.
+    valid(
+        "2s",
+        "50",
+        "{at: 0s, lasts: 800ms, slow-disk: {who: n1, by: 5ms}},
+         {at: 200ms, lasts: 1200ms, power-loss: n1},
+         {at: 0s, lasts: 1800ms, read-error: n2},
+         {at: 200ms, lasts: 1400ms, crash-loop: {who: n2, every: 200ms}}",
+    );
+    // Nothing gets through before the link is cut again.
+    valid(
+        "2s",
+        "50",
+        "{at: 0s, lasts: 2s, delay: {links: [[n1, n2]], by: 200ms}},
+         {at: 200ms, lasts: 1s, flap: {links: [[n1, n2]], every: 200ms}}",
+    );
+    // No connection can be made without a way back.
+    valid(
+        "4s",
+        "50",
+        "{at: 0s, lasts: 4s, partition: {links: [[n3, n2]], one_way: true}},
+         {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3]], one_way: true}}",
+    );
+}

@@ -1,0 +1,26 @@
+//! Findings of the simulator, played on a real cluster.
+
+use duress_testkit::requires;
+
+use crate::support::{duress, finish, printed, share_machine};
+
+/// A split brain whose line is cut for seconds shows in reality as well, nearly always.
+#[requires("userns")]
+#[test]
+fn a_split_brain_found_by_a_hunt_shows_in_reality() {
+    let out = tempfile::tempdir().unwrap();
+    let kept = out.path().to_str().unwrap();
+    let hunt = ["hunt", "examples/atc-split-brain.yaml", "--seed", "1", "--seeds", "50", "--shrink", "2s", "--json"];
+    let output = finish(duress(&[&hunt[..], &["--out", kept]].concat()));
+    let hunted: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let findings = hunted["findings"].as_array().unwrap();
+    let split = findings.iter().find(|finding| finding["property"] == "split-brain").unwrap();
+    let repro = split["repro"].as_str().unwrap();
+    let _machine = share_machine();
+    let args = ["replay", repro, "--world", "local", "--times", "3", "--out", kept];
+    let output = finish(duress(&args));
+    let said = printed(&output);
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    let shows = (1..=3).any(|count| said.contains(&format!("split-brain shows in {count} of 3 real runs")));
+    assert!(shows && said.contains("3 of 3: "), "{said}");
+}

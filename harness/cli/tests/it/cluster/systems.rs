@@ -1,0 +1,49 @@
+//! Packaged third-party systems: valid where they claim a guarantee, and invalid where they do not.
+
+use duress_testkit::requires;
+
+use crate::support::{real, retry};
+
+#[requires("userns", "etcd")]
+#[test]
+fn etcd_is_linearizable() {
+    real("examples/systems/etcd.yaml --time 12s --seed 1").valid("linearizable");
+}
+
+#[requires("userns", "etcd")]
+#[test]
+fn serializable_reads_of_etcd_are_stale() {
+    real("examples/systems/etcd-serializable.yaml --time 12s --seed 1").invalid("linearizable");
+}
+
+#[requires("userns", "redis-server", "python3")]
+#[test]
+fn a_redis_failover_loses_acknowledged_writes() {
+    // A split vote among the sentinels can delay the failover until the fault is over.
+    retry("lost writes in a Redis failover", 4, |seed| {
+        let run = real(&format!("examples/systems/redis.yaml --seed {seed}")).execute();
+        (run.verdict("set-replicas") == "invalid").then_some(())
+    });
+}
+
+#[requires("userns", "/usr/share/java/zookeeper.jar")]
+#[test]
+fn zookeeper_reads_are_fresh_only_after_a_sync() {
+    let delay = "faults=[{at: 1s, lasts: 5s, delay: {links: [[n1, n2], [n1, n3]], by: 200ms}}]";
+    real("examples/systems/zookeeper.yaml --time 9s --seed 1").set(delay).valid("linearizable");
+    real("examples/systems/zookeeper.yaml --time 9s --seed 1")
+        .set(delay)
+        .set("target.client.zookeeper.read=get /{key}")
+        .invalid("linearizable");
+}
+
+#[requires("userns", "fuse", "/usr/lib/postgresql/*/bin/initdb")]
+#[test]
+fn postgres_loses_commits_only_without_synchronous_commit() {
+    real("examples/systems/postgres.yaml --time 12s --seed 1 --faults power-loss").valid("list-append");
+    real("examples/systems/postgres.yaml --time 12s --seed 1 --faults power-loss")
+        .set("target.environment.WAIT=off")
+        .max_attempts(5)
+        .invalid("list-append")
+        .prints("transactions are not strict-serializable");
+}

@@ -1,0 +1,147 @@
+//! A valid verdict covers only what was examined, and a misconfigured scenario is reported as such.
+
+use duress_checkers::{Report, Results, Verdict};
+use duress_testkit::requires;
+use tempfile::TempDir;
+
+use crate::support::{duress, finish, printed, share_machine};
+
+const REDIS: &str = r#"
+target:
+  kind: exec
+  nodes: 1
+  command: [redis-server, --bind, "{address}", --protected-mode, "no", --save, ""]
+  port: 6379
+  client: {redis: {read: "GET {key}", write: "SET {key} {value}"}}
+workload: {kind: register, rate: 100, concurrency: 2}
+time: 1s
+faults: none
+"#;
+
+/// A finished command on the Redis scenario.
+struct Finished {
+    code: Option<i32>,
+    output: String,
+    folder: TempDir,
+}
+
+impl Finished {
+    #[track_caller]
+    fn report(&self, checker: &str) -> Report {
+        let stored = std::fs::read_to_string(self.folder.path().join("redis/latest/results.json"));
+        let results: Results = serde_json::from_str(&stored.expect(&self.output)).unwrap();
+        results.reports.into_iter().find(|report| report.checker == checker).expect(&self.output)
+    }
+
+    #[track_caller]
+    fn assert_verdict(&self, checker: &str, verdict: Verdict) {
+        assert_eq!(self.report(checker).verdict, verdict, "{}", self.output);
+    }
+
+    #[track_caller]
+    fn assert_error(&self, code: i32, parts: &[&str]) {
+        assert_eq!(self.code, Some(code), "{}", self.output);
+        for part in parts {
+            assert!(self.output.contains(part), "{part:?} is missing from:\n{}", self.output);
+        }
+    }
+}
+
+/// Runs a command on the Redis scenario with these overrides.
+fn on_redis(command: &str, overrides: &[&str]) -> Finished {
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
+    let scenario = folder.path().join("redis.yaml");
+    std::fs::write(&scenario, REDIS).unwrap();
+    let mut args = vec![command, scenario.to_str().unwrap(), "--out", folder.path().to_str().unwrap()];
+    args.extend(overrides.iter().flat_map(|change| ["--set", change]));
+    let output = finish(duress(&args));
+    let text = printed(&output);
+    Finished { code: output.status.code(), output: text, folder }
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn the_loss_of_the_oldest_key_is_found() {
+    // Each key is written once. The sidecar deletes the first one when it is long retired, and then finishes.
+    let forget = r#"target.beside.forget.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r20)" = 1 ];
+        do sleep 0.02; done; redis-cli -h {address} del r0']"#;
+    let workload = "workload={kind: register, keys: 1, ops_per_key: 1, ops: 300, rate: 300, mix: {write: 1}}";
+    let run = on_redis("run", &[forget, workload, "time=60s"]);
+    run.assert_verdict("linearizable", Verdict::Invalid);
+    run.assert_verdict("node-ends", Verdict::Valid);
+    assert_eq!(run.report("read-back").coverage()[0].to_string(), "300 of 300 keys read back");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn two_masters_are_a_split_brain_unless_they_are_shards() {
+    let role = r#"target.role.command=[sh, -c, "redis-cli -h {address} role | head -1 | tr a-z A-Z"]"#;
+    let both = ["target.nodes=2", "workload.keys=1", "time=3s", role];
+    let run = on_redis("run", &both);
+    run.assert_verdict("split-brain", Verdict::Invalid);
+    let run = on_redis("run", &[&both[..], &["target.role.shards={a: n1, b: n2}"]].concat());
+    run.assert_verdict("split-brain", Verdict::Valid);
+}
+
+#[test]
+fn a_fault_after_the_last_operation_is_still_injected() {
+    let late =
+        ["time=2s", "workload.rate=0.6", "workload.concurrency=1", "faults=[{at: 1950ms, lasts: 20ms, pause: n1}]"];
+    let folder = tempfile::tempdir().unwrap();
+    let mut args = vec!["run", "--world", "sim", "--seed", "1", "--json", "--out", folder.path().to_str().unwrap()];
+    args.extend(late.iter().flat_map(|change| ["--set", change]));
+    let output = finish(duress(&args));
+    let run = std::fs::read_dir(folder.path()).unwrap().flatten().find(|entry| entry.path().is_dir()).unwrap().path();
+    let results: Results = serde_json::from_slice(&std::fs::read(run.join("latest/results.json")).unwrap()).unwrap();
+    assert!(results.reports.iter().any(|report| report.figures.get("faults") == Some(&1.0)), "{output:?}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_missing_sidecar_stops_the_run() {
+    let run = on_redis("run", &["target.beside.typo.command=[no-such-program]"]);
+    run.assert_error(254, &["the sidecar typo cannot start: no-such-program is not an executable"]);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_sidecar_that_crashes_is_a_finding_and_doctor_sees_it() {
+    let crash = r#"target.beside.dies.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r0)" = 1 ];
+        do sleep 0.02; done; kill -SEGV $$']"#;
+    let run = on_redis("run", &[crash, "time=2s"]);
+    run.assert_verdict("node-ends", Verdict::Invalid);
+    assert!(run.report("node-ends").summary.starts_with("The sidecar dies of n1 was killed by signal 11"));
+    let doctor = on_redis("doctor", &[crash]);
+    assert_ne!(doctor.code, Some(0), "{}", doctor.output);
+    assert!(doctor.output.contains("The sidecar dies of n1"), "{}", doctor.output);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_sidecar_that_a_fault_kills_is_no_finding() {
+    let faults = "faults=[{at: 100ms, lasts: 100ms, crash: n1}]";
+    let run = on_redis("run", &["target.beside.idle.command=[sleep, '1000']", faults]);
+    run.assert_verdict("node-ends", Verdict::Valid);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn setup_gets_the_environment_and_its_failure_is_reported() {
+    let setup = r#"target.setup=[{run: [sh, -c, 'echo "table $TABLE exists"; exit 3'], within: 1s}]"#;
+    let run = on_redis("run", &[setup, "target.environment.TABLE=accounts"]);
+    run.assert_error(254, &["the setup of n1 failed", "table accounts exists"]);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_client_that_gives_wrong_results_fails_its_self_test() {
+    // This "cas" ignores the expected value.
+    let blind_cas = "target.client.redis.cas=SET {key} {to}";
+    let run = on_redis("run", &[blind_cas]);
+    run.assert_error(255, &["a cas that expected another value was reported as successful", "-> ok 73"]);
+    let run = on_redis("run", &[blind_cas, "target.client.self_test=false"]);
+    assert_ne!(run.code, Some(255), "{}", run.output);
+    let run = on_redis("run", &["target.client.redis.read=STRLEN {key}"]);
+    run.assert_error(255, &["a read after an acknowledged write returned 2, not 71"]);
+}

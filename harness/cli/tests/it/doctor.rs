@@ -1,0 +1,59 @@
+//! `duress doctor` reports the capabilities of the machine.
+
+use std::os::unix::process::CommandExt;
+
+use duress_testkit::requires;
+
+use crate::support::duress;
+
+#[test]
+fn the_doctor_says_what_it_found_for_people_and_programs() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |args: &[&str]| {
+        duress(args).env("XDG_RUNTIME_DIR", directory.path()).current_dir(directory.path()).output().unwrap()
+    };
+    let output = run(&["doctor", "--json"]);
+    let found: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(if found["ok"] == true { 0 } else { 254 }), "{found}");
+    let checks = found["checks"].as_array().unwrap();
+    for what in ["namespaces", "PACKET_VNET_HDR", "veth", "FUSE", "clock patching", "tshark"] {
+        let about = |check: &&serde_json::Value| check["name"].as_str().unwrap().contains(what);
+        assert!(found["ok"] == false || checks.iter().any(|check| about(&check)), "nothing on {what} in {found}");
+    }
+    for check in checks.iter().filter(|check| check["state"] != "ok") {
+        assert!(
+            check["needed_for"].as_str().unwrap().len() > 3 && check["found"].as_str().unwrap().len() > 3,
+            "{check}"
+        );
+    }
+    // Without a terminal: a line for each, and the old name is understood.
+    let output = run(&["preflight"]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(text.lines().filter(|line| !line.starts_with(' ')).count(), checks.len(), "{text}");
+    assert_eq!(std::fs::read_dir(directory.path().join("duress")).map(Iterator::count).unwrap_or(0), 0);
+    let files: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    assert!(files.iter().all(|name| name == "duress"), "something is left: {files:?}");
+}
+
+#[requires("userns")]
+#[test]
+fn the_doctor_knows_a_machine_that_lacks_something() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = duress(&["doctor"]);
+    command.env("XDG_RUNTIME_DIR", directory.path());
+    let few = || {
+        let (_, hard) = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE)?;
+        nix::sys::resource::setrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE, 100, hard)?;
+        Ok(())
+    };
+    #[expect(unsafe_code, reason = "a limit of the child alone can only be set between fork and exec")]
+    // SAFETY: only system calls are made there.
+    unsafe {
+        command.pre_exec(few)
+    };
+    let output = command.output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(254), "{text}");
+    assert!(text.contains("LACKING  open files: at most 100") && text.contains("ulimit -n 1024"), "{text}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("one thing is lacking"), "{output:?}");
+}

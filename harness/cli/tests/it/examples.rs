@@ -1,0 +1,166 @@
+//! The verdict of each example scenario in the simulator, with and without its safeguard.
+
+use crate::support::simulated;
+
+#[test]
+fn a_clock_jump_breaks_a_lease_with_a_tight_drift_bound() {
+    simulated("examples/lease-clock-jump.yaml").invalid("linearizable").prints("not linearizable");
+    simulated("examples/lease-clock-jump.yaml").set("target.max_clock_drift_ppm=900000").valid("linearizable");
+}
+
+#[test]
+fn a_suspend_breaks_lease_reads_only() {
+    simulated("examples/lease-suspend.yaml").invalid("linearizable").prints("not linearizable");
+    simulated("examples/lease-suspend.yaml").set("target.reads=log").valid("linearizable");
+}
+
+#[test]
+fn skew_breaks_wall_clock_timestamps_only() {
+    simulated("examples/quorum-wall-clock.yaml").invalid("linearizable").prints("not linearizable");
+    simulated("examples/quorum-wall-clock.yaml").set("target.timestamps=logical").valid("linearizable");
+}
+
+#[test]
+fn drift_breaks_unfenced_locks_only() {
+    simulated("examples/lock-clock-drift.yaml").invalid("mutual-exclusion").prints("Two held");
+    simulated("examples/lock-clock-drift.yaml").set("workload.fencing=true").valid("mutual-exclusion");
+}
+
+#[test]
+fn quorums_of_one_read_stale_values() {
+    simulated("examples/quorum-r1w1.yaml --rate 1000").invalid("linearizable");
+}
+
+#[test]
+fn reads_go_backwards_without_write_back() {
+    simulated("examples/quorum-no-write-back.yaml").invalid("linearizable");
+}
+
+#[test]
+fn a_primary_that_is_isolated_after_its_takeover_loses_nothing() {
+    simulated("examples/takeover-cut.yaml").valid("linearizable");
+}
+
+#[test]
+fn asynchronous_replication_loses_writes_after_a_takeover() {
+    simulated("examples/takeover-cut.yaml").set("target.replication=async").invalid("linearizable");
+}
+
+#[test]
+fn a_trigger_that_never_fires_makes_the_verdict_unknown() {
+    simulated("examples/takeover-cut.yaml --time 6s")
+        .set("faults.1.when={node: any, becomes: primary, nth: 9}")
+        .unknown("faults-proven")
+        .prints("waited in vain for its trigger");
+}
+
+#[test]
+fn a_quorum_that_is_healed_first_serves_alone() {
+    simulated("examples/paxos-crashes.yaml --time 8s --rate 300").set("limits.heal=quorum").valid("linearizable");
+}
+
+#[test]
+fn paxos_passes_every_workload() {
+    for (workload, checker) in [
+        ("counter", "counter"),
+        ("queue", "queue"),
+        ("append-log", "append-log"),
+        ("set-removes", "set"),
+        ("bank", "bank-bounds"),
+        ("unique-ids", "unique-ids"),
+        ("multi-register", "multi-register"),
+    ] {
+        simulated(&format!("--workload {workload} --faults partition,crash,pause --time 5s --nodes 3")).valid(checker);
+    }
+}
+
+#[test]
+fn a_split_brain_loses_bank_transfers() {
+    simulated("examples/bank-split-brain.yaml").invalid("bank-bounds").prints("show the same total");
+    simulated("examples/bank-split-brain.yaml").set("target.failover=vote").valid("bank-bounds");
+}
+
+#[test]
+fn a_two_node_ring_needs_a_witness() {
+    simulated("examples/ring-witness.yaml").valid("mutual-exclusion");
+    simulated("examples/ring-witness.yaml").set("target.witnesses=0").set("faults.1.pause=n2").invalid("service-level");
+}
+
+#[test]
+fn a_lock_coordinator_needs_durable_state() {
+    simulated("examples/coordinator-restart.yaml").valid("mutual-exclusion");
+    simulated("examples/coordinator-restart.yaml").set("target.durable=false").invalid("mutual-exclusion");
+}
+
+#[test]
+fn an_election_needs_a_majority() {
+    simulated("examples/election.yaml").valid("unique-ids");
+    simulated("examples/election.yaml")
+        .set("target.votes=false")
+        .invalid("split-brain")
+        .prints("Two leaders in one term");
+}
+
+#[test]
+fn maekawa_deadlocks_without_inquiries() {
+    simulated("examples/maekawa.yaml").valid("mutual-exclusion");
+    simulated("examples/maekawa.yaml").set("target.inquire=false").invalid("service-level");
+}
+
+#[test]
+fn a_replicated_log_needs_total_order() {
+    simulated("examples/broadcast.yaml").valid("append-log");
+    simulated("examples/broadcast.yaml").set("target.order=fifo").invalid("append-log");
+}
+
+#[test]
+fn synod_needs_durable_acceptors() {
+    simulated("examples/synod.yaml").valid("consensus");
+    simulated("examples/synod.yaml").set("target.durable=false").invalid("consensus").prints("Two decisions");
+}
+
+#[test]
+fn ben_or_needs_a_coin() {
+    simulated("examples/ben-or.yaml").valid("consensus");
+    simulated("examples/ben-or.yaml").set("target.coin=false").invalid("service-level");
+}
+
+#[test]
+fn proposers_duel_without_backoff() {
+    simulated("examples/duel.yaml").valid("consensus");
+    simulated("examples/duel.yaml").set("target.back_off=false").invalid("service-level");
+}
+
+#[test]
+fn pbft_tolerates_one_traitor_of_four_but_not_two() {
+    simulated("examples/pbft.yaml").valid("consensus");
+    simulated("examples/pbft.yaml").set("target.traitors=2").invalid("consensus").prints("Two decisions");
+}
+
+#[test]
+fn a_short_timeout_suspects_live_nodes() {
+    simulated("examples/detector.yaml").valid("detection");
+    simulated("examples/detector.yaml").set("target.timeout=300ms").invalid("detection").prints("which was there");
+}
+
+#[test]
+fn at_most_once_calls_need_a_durable_reply_cache() {
+    simulated("examples/calls.yaml").valid("counter");
+    simulated("examples/calls.yaml").set("target.remembers=memory").invalid("counter");
+}
+
+#[test]
+fn a_ring_needs_fencing_under_pauses() {
+    simulated("examples/ring-pause.yaml").invalid("mutual-exclusion");
+    simulated("examples/ring-pause.yaml").set("workload.fencing=true").valid("mutual-exclusion");
+}
+
+#[test]
+fn signatures_need_a_second_round() {
+    simulated("examples/generals.yaml")
+        .set("target.nodes=3")
+        .set("target.signed=true")
+        .set("target.rounds=1")
+        .invalid("consensus")
+        .prints("Two decisions");
+}

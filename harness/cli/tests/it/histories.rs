@@ -1,0 +1,38 @@
+//! Small histories of all kinds, and what `duress check` says of each: `histories/index.txt`.
+
+use std::path::Path;
+
+use crate::support::binary;
+
+/// One line of the index: what is expected, of which arguments.
+fn is_as_expected(line: &str) -> Result<(), String> {
+    let [code, arguments, words] = line.splitn(3, '|').map(str::trim).collect::<Vec<_>>()[..] else {
+        return Err(format!("{line}: this is no line of the index"));
+    };
+    // A space within an argument is written as `_`.
+    let arguments = arguments.split(' ').map(|argument| match argument.starts_with(['{', '[', '#']) {
+        true => argument.replace('_', " "),
+        false => argument.to_string(),
+    });
+    let output = binary()
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories"))
+        .arg("check")
+        .args(arguments)
+        .output()
+        .map_err(|error| error.to_string())?;
+    let said = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
+    let missing: Vec<&str> = words.split(';').map(str::trim).filter(|word| !said.contains(word)).collect();
+    match output.status.code().map(|code| code.to_string()) {
+        Some(exit) if exit == code && missing.is_empty() => Ok(()),
+        exit => Err(format!("{line}\n  ended with {exit:?} and didn't say {missing:?}:\n{said}")),
+    }
+}
+
+#[test]
+fn every_history_is_judged_right() {
+    let index = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories/index.txt");
+    let index = std::fs::read_to_string(index).unwrap();
+    let lines = index.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let wrong: Vec<String> = lines.filter_map(|line| is_as_expected(line).err()).collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

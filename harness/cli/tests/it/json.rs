@@ -1,0 +1,218 @@
+//! What `--json` prints is what `docs/schema/output.json` says, and nothing that it doesn't say.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{SCHEMA, Workspace, assert_matches_schema, binary, root, share_machine};
+
+fn run_json(folder: &Path, words: &[&str]) -> (Option<i32>, Value) {
+    let mut command = binary();
+    let output = command.args(words).current_dir(folder).stdin(Stdio::null()).output().unwrap();
+    // Either stream has one object; clocks say one for each process.
+    let said = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
+    (output.status.code(), serde_json::from_slice(said).unwrap_or_else(|e| panic!("{words:?}: {e}")))
+}
+
+#[test]
+fn every_command_says_what_the_schema_says() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let history = folder.path().join("h.edn");
+    let text = "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n\
+                {:process 1, :type :invoke, :f :read, :value nil}\n{:process 1, :type :ok, :f :read, :value 2}\n";
+    std::fs::write(&history, text).unwrap();
+    let suite = folder.path().join("suite.yaml");
+    let scenario = format!("{}/examples/atc-split-brain.yaml", root().display());
+    std::fs::write(&suite, json!({ "runs": [{ "scenario": scenario, "world": "sim", "seed": 1 }] }).to_string())
+        .unwrap();
+    let (history, suite) = (history.to_str().unwrap(), suite.to_str().unwrap());
+    let me = std::process::id().to_string();
+    let mut commands = vec![
+        ("run", vec!["run", &scenario, "--world", "sim", "--seed", "1", "--out", out]),
+        (
+            "hunt",
+            vec!["hunt", "examples/quorum-r1w1.yaml", "--seed", "1", "--seeds", "500", "--shrink", "1s", "--out", out],
+        ),
+        ("check", vec!["check", history]),
+        ("suite", vec!["suite", suite, "--out", out]),
+        (
+            "model",
+            vec!["model", "quorum", "--nodes", "2", "--set", "target.read_quorum=1", "--set", "target.write_quorum=1"],
+        ),
+        (
+            "conform",
+            vec!["conform", "harness/cli/tests/conformance/paxos-all-crash.script", "--world", "sim", "--out", out],
+        ),
+        ("validate", vec!["validate", "--target", "ring", "--time", "300ms", "--out", out]),
+        (
+            "validate",
+            vec![
+                "validate",
+                "--target",
+                "quorum",
+                "--matrix",
+                "nodes=2..3,read_quorum=1..3",
+                "--time",
+                "300ms",
+                "--out",
+                out,
+            ],
+        ),
+        (
+            "validate",
+            vec![
+                "validate",
+                "--target",
+                "quorum",
+                "--nodes",
+                "3",
+                "--minimize",
+                "target.read_quorum=1..3",
+                "--time",
+                "500ms",
+                "--out",
+                out,
+            ],
+        ),
+        ("compare", vec!["compare", "--target", "quorum", "--with", "target.read_quorum=1", "--runs", "2"]),
+        ("classify", vec!["classify", "--target", "quorum", "--nodes", "3"]),
+        ("schedule", vec!["schedule", "--seed", "7"]),
+        ("schedule", vec!["schedule", "examples/takeover-cut.yaml"]),
+        ("list", vec!["list"]),
+        ("list", vec!["list", "systems"]),
+        ("doctor", vec!["doctor"]),
+        ("cleanup", vec!["cleanup", "--dry-run"]),
+        ("clock", vec!["clock", &me]),
+        ("explain", vec!["explain"]),
+        ("explain", vec!["explain", "ci"]),
+    ];
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let (made, other, small, drawn) = (path("made.edn"), path("other.json"), path("small.edn"), path("drawn.svg"));
+    commands.push(("generate", vec!["generate", "--anomaly", "stale-read", "--seed", "1", "-o", &made]));
+    commands.push(("convert", vec!["convert", &made, &other]));
+    commands.push(("reduce", vec!["reduce", &made, "-o", &small]));
+    let simulated = path("atc-split-brain/latest");
+    commands.push(("diagram", vec!["diagram", &simulated, "-o", &drawn]));
+    let run = folder.path().join("atc-split-brain/latest");
+    commands.push(("run", vec!["check", run.to_str().unwrap()]));
+    commands.push(("bundle", vec!["bundle", run.to_str().unwrap(), "--dry-run"]));
+    commands.push(("init", vec!["init", "exec", "--dir", out]));
+    let mut seen = vec!["replay".to_owned(), "bisect".to_owned(), served(out)];
+    for (name, mut words) in commands {
+        words.push("--json");
+        let (_, said) = run_json(&root(), &words);
+        assert_eq!(said["command"], name, "{said}");
+        assert_matches_schema(&said);
+        seen.push(name.into());
+        if let Some(repro) = said["findings"][0]["repro"].as_str() {
+            let (code, said) = run_json(&root(), &["replay", repro, "--json"]);
+            assert_eq!((code, &said["same_run"], &said["outcome"]), (Some(1), &true.into(), &"bug".into()));
+            assert_matches_schema(&said);
+        }
+    }
+    seen.extend(CLUSTER_COMMANDS.map(String::from));
+    let wrong = run_json(&root(), &["run", "none.yaml", "--json"]);
+    assert_eq!((wrong.0, &wrong.1["error"]["kind"]), (Some(255), &"usage".into()));
+    assert_matches_schema(&wrong.1);
+    let known = SCHEMA.0["$defs"]["made"]["properties"]["command"]["enum"].as_array().unwrap();
+    let untried: Vec<&Value> = known.iter().filter(|name| !seen.iter().any(|seen| *name == seen)).collect();
+    assert!(untried.is_empty(), "{untried:?}");
+}
+
+/// What a server says before it goes on.
+fn served(runs: &str) -> String {
+    let mut command = binary();
+    let mut server =
+        command.args(["serve", runs, "--listen", "127.0.0.1:0", "--json"]).stdout(Stdio::piped()).spawn().unwrap();
+    let said = serde_json::Deserializer::from_reader(server.stdout.take().unwrap()).into_iter::<Value>().next();
+    server.kill().unwrap();
+    server.wait().unwrap();
+    let said = said.unwrap().unwrap();
+    assert_matches_schema(&said);
+    said["command"].as_str().unwrap().into()
+}
+
+/// The values of `command` that need a running cluster.
+const CLUSTER_COMMANDS: [&str; 12] =
+    ["up", "ps", "status", "ask", "load", "exec", "events", "logs", "fault", "heal", "record", "down"];
+
+#[requires("userns")]
+#[test]
+fn cluster_commands_match_the_schema() {
+    let _machine = share_machine();
+    let workspace = Workspace::new();
+    let folder = &workspace.path("");
+    let mut seen = Vec::new();
+    for words in [
+        "up -d --nodes 1",
+        "ps",
+        "status",
+        "kv put x 1",
+        "load start --rate 10",
+        "load stop",
+        "exec n1 -- true",
+        "events",
+        "logs n1",
+        "fault add pause n1",
+        "fault ls",
+        "heal --all",
+        "record",
+        "down",
+    ] {
+        let mut command = binary();
+        let (before, after) = words.split_once(" -- ").map_or((words, None), |(before, after)| (before, Some(after)));
+        command.args(before.split(' ')).arg("--json").args(after.iter().flat_map(|after| ["--", after]));
+        let output = command.current_dir(folder).env("XDG_RUNTIME_DIR", folder).stdin(Stdio::null()).output().unwrap();
+        let said: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{words}: {e}: {output:?}"));
+        assert_eq!(output.status.code(), Some(0), "{said}");
+        assert_matches_schema(&said);
+        seen.push(said["command"].clone());
+    }
+    seen.dedup();
+    assert_eq!(seen, CLUSTER_COMMANDS);
+}
+
+/// Seven commits of a program; the fourth makes backups answer reads from their own copies, and one before it
+/// can't be built.
+#[requires("git")]
+#[test]
+fn the_commit_that_broke_it_is_found() {
+    let folder = tempfile::tempdir().unwrap();
+    let git = |words: &[&str]| {
+        let mut git = Command::new("git");
+        git.args(["-c", "user.name=a", "-c", "user.email=a@example.org", "-c", "init.defaultBranch=main"]);
+        let output = git.args(words).current_dir(folder.path()).output().unwrap();
+        assert!(output.status.success(), "{words:?}: {output:?}");
+    };
+    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let scenario = |write_quorum: u8| {
+        format!("target: {{kind: quorum, nodes: 3, write_quorum: {write_quorum}, read_quorum: 2}}\ntime: 2s\n")
+    };
+    git(&["init", "--quiet"]);
+    for (number, quorum) in [2, 2, 2, 1, 1, 1, 1].into_iter().enumerate() {
+        write("program.yaml", &scenario(quorum));
+        write("builds", if number == 2 { "no" } else { "yes" });
+        git(&["add", "."]);
+        git(&["commit", "--quiet", "--allow-empty", "--message", &format!("change {number}")]);
+    }
+    // What is tested is not among what is today's: it is made by the commit's own files.
+    write("suite.yaml", "runs: [{scenario: made.yaml, hunt: 2s, seed: 1}]");
+    write("made.yaml", &scenario(2));
+    let build = ["--", "sh", "-c", "grep -q yes builds && cp program.yaml made.yaml"];
+    let asked = ["suite", "suite.yaml", "--json", "--out", "runs", "--bisect", "HEAD~6", "HEAD"];
+    let (code, said) = run_json(folder.path(), &[&asked[..], &build].concat());
+    assert_matches_schema(&said);
+    assert_eq!((code, &said["first_bad"]["subject"]), (Some(2), &Value::Null), "change 2 might be it: {said:#}");
+    write("builds", "yes");
+    let anyway = ["--", "cp", "program.yaml", "made.yaml"];
+    let (code, said) = run_json(folder.path(), &[&asked[..], &anyway].concat());
+    assert_matches_schema(&said);
+    assert_eq!((code, &said["first_bad"]["subject"]), (Some(0), &"change 3".into()), "{said:#}");
+    assert!(!folder.path().join("runs/suite-bisect/latest/tree").exists(), "the work tree is gone");
+    let (code, said) = run_json(folder.path(), &[&asked[..6], &["HEAD", "HEAD~6"], &anyway[..]].concat());
+    assert_matches_schema(&said);
+    assert_eq!(code, Some(255), "the good one is bad: {said}");
+}

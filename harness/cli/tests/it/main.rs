@@ -1,0 +1,25 @@
+//! End-to-end tests of the `duress` binary.
+//!
+//! `.config/nextest.toml` schedules these tests by module name.
+
+mod browser;
+mod check;
+mod ci_workflows;
+mod cleanup;
+mod clock;
+mod cluster;
+mod doctor;
+mod examples;
+mod generated_docs;
+mod histories;
+mod hunt;
+mod json;
+mod model;
+mod output;
+mod planted_bugs;
+mod releases;
+mod schedule;
+mod stored_runs;
+mod support;
+mod validate;
+mod validate_configs;

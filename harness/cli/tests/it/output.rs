@@ -1,0 +1,231 @@
+//! What the binary says, and to whom: closed pipes, full disks, JSON, errors, the version.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::os::unix::ffi::OsStrExt;
+use std::process::{Command, Output, Stdio};
+
+use serde_json::Value;
+
+use crate::support::{BINARY, duress, finish, root};
+
+fn words(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// With standard output that can't be written.
+fn to_full_disk(args: &[&str]) -> Output {
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    duress(args).stdout(full).stderr(Stdio::piped()).output().unwrap()
+}
+
+#[test]
+fn lists_are_not_padded_in_a_pipe() {
+    let listed = String::from_utf8(duress(&["list"]).output().unwrap().stdout).unwrap();
+    assert!(listed.contains("register") && !listed.contains(" \n"), "{listed}");
+}
+
+#[test]
+fn nobody_panics_where_nobody_reads() {
+    for args in [&["list"][..], &["list", "--json"], &["schedule", "--seed", "1"], &["--help"]] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let output = duress(args).stdout(writer).stderr(Stdio::piped()).output().unwrap();
+        assert_eq!((output.status.code(), words(&output.stderr)), (Some(0), String::new()), "{args:?}");
+    }
+}
+
+#[test]
+fn what_cannot_be_written_is_said() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    for args in [
+        &["list"][..],
+        &["run", "--world", "sim", "--seed", "1", "--json", "--out", out],
+        &["run", "--world", "sim", "--seed", "1", "--out", out],
+    ] {
+        let output = to_full_disk(args);
+        let said = words(&output.stderr);
+        assert_eq!(output.status.code(), Some(254), "{args:?}: {said}");
+        assert!(said.contains("standard output can't be written"), "{args:?}: {said}");
+    }
+}
+
+#[test]
+fn every_json_says_what_made_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    for (args, scenario) in [
+        (&["list", "--json"][..], false),
+        (&["cleanup", "--dry-run", "--json"], false),
+        (&["schedule", "--seed", "7", "--json"], true),
+        (&["run", "--world", "sim", "--seed", "7", "--json", "--out", out], true),
+        (&["hunt", "--seed", "7", "--seeds", "5", "--json", "--out", out], true),
+        (&["check", "examples/../checkers/tests/none.edn", "--json"], false),
+    ] {
+        let output = duress(args).output().unwrap();
+        if args[0] == "check" {
+            // An error is one object as well, on the other side.
+            let error: Value = serde_json::from_slice(&output.stderr).unwrap();
+            assert_eq!((output.status.code(), error["error"]["code"].as_u64()), (Some(255), Some(255)));
+            assert!(output.stdout.is_empty() && error["error"]["message"].as_str().unwrap().contains("none.edn"));
+            continue;
+        }
+        let said: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{args:?}: {e}"));
+        assert_eq!(said["command"], args[0], "{args:?}");
+        assert_eq!(said["version"], env!("CARGO_PKG_VERSION"), "{args:?}");
+        assert!(said.get("commit").is_some(), "{args:?}");
+        if scenario {
+            assert_eq!((said["seed"].as_u64(), said["scenario"].is_string()), (Some(7), true), "{args:?}");
+        }
+    }
+}
+
+#[test]
+fn wrong_command_lines_are_told_as_they_are_asked_for() {
+    let refused = |args: &[&str]| {
+        let output = duress(args).output().unwrap();
+        assert_eq!(output.status.code(), Some(255), "{args:?}");
+        words(&output.stderr)
+    };
+    let seed = refused(&["run", "--seed", "-1"]);
+    assert!(seed.contains("a whole number from 0") && !seed.contains("-- -1"), "{seed}");
+    let object: Value = serde_json::from_str(&refused(&["run", "--json", "--seed", "-1"])).unwrap();
+    assert_eq!(object["error"]["kind"], "usage");
+    assert!(refused(&["replay", "examples/quorum-r1w1.yaml"]).contains("duress run examples/quorum-r1w1.yaml"));
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let hunt = [
+        "hunt",
+        "examples/quorum-r1w1.yaml",
+        "--seed",
+        "1",
+        "--seeds",
+        "2000",
+        "--shrink",
+        "1s",
+        "--json",
+        "--out",
+        out,
+    ];
+    let found: Value = serde_json::from_slice(&duress(&hunt).output().unwrap().stdout).unwrap();
+    let repro = found["findings"][0]["repro"].as_str().expect("a finding");
+    assert!(refused(&["run", repro]).contains(&format!("duress replay {repro}")));
+    edited_findings_are_known(repro);
+}
+
+/// A file whose run is another one than was found is never valid, and says why it is.
+fn edited_findings_are_known(repro: &str) {
+    let replay = |file: &str| {
+        let output = duress(&["replay", file, "--search", "200ms"]).output().unwrap();
+        (output.status.code(), words(&output.stdout))
+    };
+    let (code, said) = replay(repro);
+    assert!(code == Some(1) && said.contains("repeated exactly"), "{said}");
+    let text = std::fs::read_to_string(repro).unwrap();
+    assert!(text.starts_with("# ") && text.contains("duress replay"), "{text}");
+    let other = format!("{repro}.other.yaml");
+    // Every replica is asked: nothing can go wrong any more.
+    let edited = text.replace("read_quorum: 1", "read_quorum: 2").replace("write_quorum: 1", "write_quorum: 2");
+    assert_ne!(edited, text);
+    std::fs::write(&other, edited).unwrap();
+    let (code, said) = replay(&other);
+    assert!(code == Some(2) && said.contains("THE RUN DIFFERS") && said.contains("was edited"), "{said}");
+    assert!(said.contains("The violation no longer occurs"), "{said}");
+}
+
+#[test]
+fn a_history_cannot_control_the_terminal_or_the_ci_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("h\x1b[2J.edn");
+    let value = r#""\u001b]0;title\u0007\n::error::forged""#;
+    let history = format!(
+        "{{:type :invoke, :process 0, :f :read, :value nil}}\n{{:type :ok, :process 0, :f :read, :value {value}}}\n"
+    );
+    std::fs::write(&file, history).unwrap();
+    for (flags, code) in [(&["--explain"][..], 1), (&["--json"], 1), (&["--format", "csv"], 255)] {
+        let output = duress(&["check", "--model", "register"]).arg(&file).args(flags).output().unwrap();
+        let text = words(&output.stdout) + &words(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(!text.contains(['\x1b', '\x07']), "{text:?}");
+        assert!(!text.lines().any(|line| line.trim_start().starts_with("::")), "{text}");
+    }
+}
+
+#[test]
+fn commands_work_in_a_directory_whose_name_is_not_utf8() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path().join(OsStr::from_bytes(b"it's \xff"));
+    std::fs::create_dir(&directory).unwrap();
+    let scenario = "{name: s, seed: 1, target: {kind: quorum, read_quorum: 1, write_quorum: 1}, time: 5s}";
+    std::fs::write(directory.join("s.yaml"), scenario).unwrap();
+    std::fs::write(directory.join("suite.yaml"), "runs: [{scenario: s.yaml, world: sim}]").unwrap();
+    // `@` stands for the directory.
+    let run = |line: &str| {
+        let argument = |word: &str| word.strip_prefix("@/").map_or(word.into(), |name| directory.join(name));
+        duress(&[]).args(line.split(' ').map(argument)).current_dir(&directory).output().unwrap()
+    };
+    for (line, code) in [
+        ("generate --ops 30 --anomaly stale-read --seed 1 -o @/h.edn", 0),
+        ("check @/h.edn --html @/h.html --junit @/h.xml --sarif @/h.sarif --markdown @/h.md", 1),
+        ("convert @/h.edn @/h.json --to json", 0),
+        ("reduce @/h.edn -o @/small.edn", 1),
+        ("run @/s.yaml --world sim --out @/runs", 1),
+        ("check @/runs/s/latest", 1),
+        ("diagram @/runs/s/latest -o @/s.svg", 0),
+        ("bundle @/runs/s/latest -o @/s.zip", 0),
+        ("replay @/s.zip", 1),
+        ("hunt @/s.yaml --shrink 0s --out @/runs", 1),
+        ("suite @/suite.yaml --out @/runs", 1),
+        ("init exec --force --dir @/new", 0),
+    ] {
+        let output = run(&format!("{line} --json"));
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", words(&output.stderr));
+        assert!(serde_json::from_slice::<Value>(&output.stdout).is_ok(), "{line}");
+    }
+
+    let printed = words(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
+    let arguments = printed.lines().find_map(|line| line.strip_prefix("replay: duress ")).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("\"$0\" {arguments}"), BINARY]).current_dir(folder.path());
+    assert_eq!(shell.output().unwrap().status.code(), Some(1), "{arguments}");
+}
+
+#[test]
+fn malformed_scenarios_are_refused_with_their_place() {
+    let folder = root().join("harness/scenario/tests/malformed");
+    let mut count = 0;
+    for entry in std::fs::read_dir(&folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_none_or(|e| e != "yaml") {
+            continue;
+        }
+        let output = finish(duress(&["run", path.to_str().unwrap()]));
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(255), "{}: {said}", path.display());
+        let name = path.file_name().unwrap().to_str().unwrap();
+        assert!(said.contains(name) && !said.contains("panicked"), "{}: {said}", path.display());
+        count += 1;
+    }
+    assert!(count >= 50, "only {count} malformed scenarios were found");
+}
+
+#[test]
+fn usage_errors_are_255_and_say_what_to_do() {
+    for (args, word) in [
+        (&["run", "--nodes", "99"][..], "nodes"),
+        (&["run", "--target", "pacsos"], "paxos"),
+        (&["run", "--set", "target.raeds=local"], "reads"),
+        (&["run", "--target", "primary-backup", "--set", "target.fallover=vote"], "failover"),
+        (&["run", "--set", "nonsense"], "key=value"),
+        (&["run", "no-such-file.yaml"], "no-such-file.yaml"),
+        (&["run", "--faults", "gravity"], "gravity"),
+        (&["check", "no-such-directory"], "no-such-directory"),
+        (&["frobnicate"], "frobnicate"),
+    ] {
+        let output = finish(duress(args));
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(255), "{args:?}: {said}");
+        assert!(said.contains(word), "{args:?} does not mention {word}: {said}");
+    }
+}

@@ -1,0 +1,38 @@
+//! Hunting with the real binary.
+
+use duress_kv::bugs::Bug;
+use serde_json::Value;
+
+use crate::support::binary;
+
+/// What a hunt of a scenario of `examples/bugs/` finds in at most so many seeds from `seed` on, with
+/// a bug or without.
+pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, options: &[&str]) -> Value {
+    let out = tempfile::tempdir().expect("a temporary folder can be made");
+    let mut command = binary();
+    command.arg("hunt").arg(format!("examples/bugs/{scenario}.yaml")).arg("--json");
+    command.args(["--bug", bug.map_or("none", Bug::name)]).args(options);
+    command.args(["--seed", &seed.to_string(), "--seeds", &seeds.to_string()]).arg("--out").arg(out.path());
+    let output = command.output().expect("duress can be started");
+    let words = || String::from_utf8_lossy(&output.stderr).into_owned();
+    let results: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", words()));
+    // 0 valid, 1 invalid.
+    let wanted = if results["failed"] == 0 { 0 } else { 1 };
+    assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", words());
+    if let Some(bug) = bug {
+        results["findings"].as_array().into_iter().flatten().for_each(|finding| needs(bug, finding));
+    }
+    results
+}
+
+/// Without the bug the same case is no violation: else the hunt or the shrinker has made one up.
+fn needs(bug: Bug, finding: &Value) {
+    let file = finding["repro"].as_str().expect("every finding has a file");
+    let (with, planted) = (std::fs::read_to_string(file).expect("it can be read"), format!("bug: {}", bug.name()));
+    assert!(with.contains(&planted), "{with}");
+    std::fs::write(file, with.replace(&planted, "bug: none")).expect("it can be written");
+    let output = binary().args(["replay", file]).output().expect("duress starts");
+    // 2: it is not the run that was found, and violates nothing.
+    assert_eq!(output.status.code(), Some(2), "{}\n{with}", String::from_utf8_lossy(&output.stdout));
+}

@@ -1,0 +1,94 @@
+//! No released flag, scenario key, JSON field or metric disappears.
+
+use duress_scenario::Scenario;
+use serde_json::Value;
+
+use super::{RELEASES, Sample, missing_fields};
+use crate::support::{report, with_plugs};
+
+/// The lines of a list, each as its subject and its names.
+fn entries<'a>(list: &'a str, separator: &'a str) -> impl Iterator<Item = (&'a str, Vec<&'a str>)> {
+    let lines = list.lines().filter(|line| !line.starts_with('#'));
+    lines
+        .map(move |line| line.split_once(separator).unwrap())
+        .map(|(subject, names)| (subject, names.split_whitespace().collect()))
+}
+
+#[test]
+fn commands_keep_their_flags() {
+    let sample = Sample::of(RELEASES[0]);
+    for (command, flags) in entries(include_str!("../../releases/interface/flags.txt"), ":") {
+        let help = sample.expect(0, &format!("{command} --help")).stdout;
+        // Only where an option is declared, not where a description or an example mentions it.
+        let declarations = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+        let declared: Vec<_> = declarations
+            .flat_map(|line| {
+                line.split([' ', ',', '[']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with('-'))
+            })
+            .collect();
+        let missing: Vec<_> = flags.iter().filter(|flag| !declared.contains(flag)).collect();
+        assert!(missing.is_empty(), "`{command}` has lost {missing:?}");
+    }
+}
+
+/// A probe need not be a complete scenario. The parser knows a name if it treats it differently from a made-up one.
+#[test]
+fn scenarios_keep_their_keys_and_names() {
+    const UNKNOWN: &str = "zzz";
+    let mut wrong = Vec::new();
+    with_plugs(|plugs| {
+        for (template, names) in entries(include_str!("../../releases/interface/scenario.txt"), " | ") {
+            let error = |name| {
+                Scenario::parse(&template.replace('?', name), "probe", &[], plugs).err().map(|error| error.message)
+            };
+            let Some(refusal) = error(UNKNOWN).filter(|message| message.contains(UNKNOWN)) else {
+                wrong.push(format!("{template} does not refuse an unknown name: {:?}", error(UNKNOWN)));
+                continue;
+            };
+            let lost = names.into_iter().filter(|name| error(name) == Some(refusal.replace(UNKNOWN, name)));
+            wrong.extend(lost.map(|name| format!("{template} has lost `{name}`")));
+        }
+    });
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// `json.rs` holds the output of every command to the schema, so a field that the schema requires is printed.
+#[test]
+fn the_output_schema_keeps_its_fields() {
+    let schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
+    for (place, fields) in entries(include_str!("../../releases/interface/json.txt"), ": ") {
+        let object = schema["$defs"].pointer(place).unwrap_or_else(|| panic!("the schema has lost {place}"));
+        for field in fields {
+            let name = field.trim_end_matches('?');
+            assert!(object["properties"].get(name).is_some(), "{place} has lost `{name}`");
+            let required = object["required"].as_array().is_some_and(|all| all.contains(&name.into()));
+            assert!(required || field.ends_with('?'), "`{name}` of {place} has become optional");
+        }
+    }
+}
+
+#[test]
+fn workloads_keep_their_metrics() {
+    let sample = Sample::of(RELEASES[0]);
+    for (subject, names) in entries(include_str!("../../releases/interface/figures.txt"), ":") {
+        let (workload, checker) = subject.split_once(' ').unwrap();
+        let line = format!(
+            "run --world sim --workload {workload} --nodes 3 --time 6s --faults none --seed 1 --no-report --json"
+        );
+        let output = sample.run(&line).json();
+        let figures = &report(&output["results"], checker)["figures"];
+        let missing: Vec<_> = names.iter().filter(|name| !figures[name].is_number()).collect();
+        assert!(missing.is_empty(), "{subject} has lost {missing:?}");
+    }
+}
+
+#[test]
+fn a_hunt_writes_the_fields_that_releases_wrote() {
+    let sample = Sample::of(RELEASES[0]);
+    sample.expect(1, "hunt hunt-quorum-r1w1/scenario.yaml --seeds 200 --shrink 100ms --out new");
+    for (release, file) in RELEASES.iter().flat_map(|release| [(release, "hunt.json"), (release, "coverage.json")]) {
+        let old = Sample::of(release).json(&format!("hunt-quorum-r1w1/{file}"));
+        let new = sample.json(&format!("new/quorum-r1w1-hunt/latest/{file}"));
+        assert_eq!(missing_fields(&old, &new), [""; 0], "{file} of {release}");
+    }
+}

@@ -1,0 +1,82 @@
+//! Starts the binary under test and waits for it.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
+
+use super::wait::eventually;
+
+pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_duress");
+
+/// The time limit of a command. It only detects hangs, so it leaves room for a busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Keeps `doctor` and `cleanup` away from the machine's own container engine.
+pub(crate) const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///dev/null/docker.sock")];
+
+/// The root of the repository.
+pub(crate) fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
+}
+
+/// The binary without arguments, started in the root of the repository.
+pub(crate) fn binary() -> Command {
+    let mut command = Command::new(BINARY);
+    command.current_dir(root()).envs(NO_DOCKER).stdin(Stdio::null());
+    command
+}
+
+pub(crate) fn duress(args: &[&str]) -> Command {
+    let mut command = binary();
+    command.args(args);
+    command
+}
+
+/// Standard output followed by standard error.
+pub(crate) fn printed(output: &Output) -> String {
+    [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes)).concat()
+}
+
+/// Runs a command to completion. After [`TIMEOUT`] it is killed and the test fails.
+pub(crate) fn finish(mut command: Command) -> Output {
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let pid = child.id();
+    let (done, waiting) = std::sync::mpsc::channel();
+    let waiter = std::thread::spawn(move || {
+        let output = child.wait_with_output().unwrap();
+        let _ = done.send(());
+        output
+    });
+    if waiting.recv_timeout(TIMEOUT).is_err() {
+        kill(pid, nix::sys::signal::Signal::SIGKILL);
+        // What it has started may hold its output open.
+        let output = waiting.recv_timeout(Duration::from_secs(10)).ok().and_then(|()| waiter.join().ok());
+        let said = output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
+        panic!("{command:?} did not end within {TIMEOUT:?}; its output:\n{}", said.unwrap_or_default());
+    }
+    waiter.join().unwrap()
+}
+
+pub(crate) fn kill(pid: u32, signal: nix::sys::signal::Signal) {
+    nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid as i32), signal).unwrap();
+}
+
+/// A run in progress; killed when the test ends before it does.
+pub(crate) struct Running(pub(crate) Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Starts a run.
+pub(crate) fn start(command: &mut Command) -> Running {
+    Running(command.spawn().unwrap())
+}
+
+/// Waits for a run with a bound.
+pub(crate) fn reap(run: &mut Running, bound: Duration) -> std::process::ExitStatus {
+    eventually(bound, || run.0.try_wait().unwrap(), Option::is_some).unwrap()
+}

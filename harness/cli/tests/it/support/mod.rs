@@ -1,0 +1,23 @@
+//! Code shared by the end-to-end tests.
+
+mod command;
+mod plugins;
+mod procfs;
+mod results;
+mod run;
+mod scheduling;
+mod schema;
+mod wait;
+mod workspace;
+
+pub(crate) use command::{
+    BINARY, NO_DOCKER, Running, TIMEOUT, binary, duress, finish, kill, printed, reap, root, start,
+};
+pub(crate) use plugins::with_plugs;
+pub(crate) use procfs::{family, machine, marked, started};
+pub(crate) use results::{assert_verdict, report, stored_results};
+pub(crate) use run::{real, simulated};
+pub(crate) use scheduling::{reserve_machine, share_machine};
+pub(crate) use schema::{SCHEMA, assert_matches_schema};
+pub(crate) use wait::{eventually, retry, wait_until};
+pub(crate) use workspace::{QUORUM, RUN, Workspace};

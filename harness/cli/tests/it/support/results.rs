@@ -1,0 +1,26 @@
+//! Reads the structured results of a run.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+/// The `results.json` of a run directory.
+#[track_caller]
+pub(crate) fn stored_results(run: &Path) -> Value {
+    let text = fs::read(run.join("results.json")).unwrap_or_else(|error| panic!("{}: {error}", run.display()));
+    serde_json::from_slice(&text).unwrap()
+}
+
+/// The report of one checker in a `results` object.
+#[track_caller]
+pub(crate) fn report<'a>(results: &'a Value, checker: &str) -> &'a Value {
+    let mut reports = results["reports"].as_array().into_iter().flatten();
+    reports.find(|report| report["checker"] == checker).unwrap_or_else(|| panic!("no {checker} in {results:#}"))
+}
+
+#[track_caller]
+pub(crate) fn assert_verdict(results: &Value, checker: &str, verdict: &str) {
+    let report = report(results, checker);
+    assert_eq!(report["verdict"], verdict, "{report:#}");
+}

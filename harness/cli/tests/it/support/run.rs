@@ -1,0 +1,110 @@
+//! Runs a scenario and asserts the verdict of a named checker.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::command::{duress, finish, printed};
+use super::results::{assert_verdict, report, stored_results};
+use super::scheduling::share_machine;
+use super::wait::retry;
+
+/// On a busy machine, a real run can miss the race that its scenario provokes.
+const MAX_ATTEMPTS: u32 = 3;
+
+/// A `duress run` that has not started yet.
+#[must_use]
+pub(crate) struct TestRun {
+    args: Vec<String>,
+    /// An expected violation must appear within this many runs.
+    max_attempts: u32,
+}
+
+/// A run on a local cluster. `line` is split at spaces.
+///
+/// Pass `--rate` if the scenario sets none. An unthrottled cluster saturates every core.
+pub(crate) fn real(line: &str) -> TestRun {
+    TestRun { args: line.split_whitespace().map(String::from).collect(), max_attempts: MAX_ATTEMPTS }
+}
+
+/// A simulated run with a fixed seed. `line` is split at spaces.
+pub(crate) fn simulated(line: &str) -> TestRun {
+    real(&format!("{line} --world sim --seed 1")).max_attempts(1)
+}
+
+impl TestRun {
+    pub(crate) fn set(mut self, setting: &str) -> TestRun {
+        self.args.extend(["--set".into(), setting.into()]);
+        self
+    }
+
+    pub(crate) fn max_attempts(self, max_attempts: u32) -> TestRun {
+        TestRun { max_attempts, ..self }
+    }
+
+    #[track_caller]
+    pub(crate) fn valid(self, checker: &str) -> FinishedRun {
+        self.execute().expect(0, checker, "valid")
+    }
+
+    #[track_caller]
+    pub(crate) fn invalid(self, checker: &str) -> FinishedRun {
+        let goal = format!("a violation of {checker} in `duress run {}`", self.args.join(" "));
+        let attempt = |_| Some(self.execute()).filter(|run| run.verdict(checker) != "valid");
+        retry(&goal, self.max_attempts, attempt).expect(1, checker, "invalid")
+    }
+
+    #[track_caller]
+    pub(crate) fn unknown(self, checker: &str) -> FinishedRun {
+        self.execute().expect(2, checker, "unknown")
+    }
+
+    /// Runs once, and verifies that `duress check` gives the stored run the same exit code.
+    pub(crate) fn execute(&self) -> FinishedRun {
+        let _machine = share_machine();
+        let out = tempfile::tempdir().unwrap();
+        let mut command = duress(&["run", "--out", out.path().to_str().unwrap()]);
+        command.args(&self.args);
+        let output = finish(command);
+        let (code, output) = (output.status.code(), printed(&output));
+        eprintln!("$ duress run {}\n{output}", self.args.join(" "));
+        assert!(matches!(code, Some(0..=2)), "the run has no verdict: exit code {code:?}");
+        let run = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
+        let checked = finish(duress(&["check", run.to_str().unwrap()]));
+        assert_eq!(checked.status.code(), code, "duress check: {}", printed(&checked));
+        FinishedRun { code, output, results: stored_results(&run) }
+    }
+}
+
+pub(crate) struct FinishedRun {
+    code: Option<i32>,
+    output: String,
+    results: Value,
+}
+
+impl FinishedRun {
+    #[track_caller]
+    fn expect(self, code: i32, checker: &str, verdict: &str) -> FinishedRun {
+        assert_eq!(self.code, Some(code));
+        let headline = format!("{}:", verdict.to_uppercase());
+        assert!(self.output.lines().any(|line| line.starts_with(&headline)), "no line starts with {headline}");
+        self.and(checker, verdict)
+    }
+
+    pub(crate) fn verdict(&self, checker: &str) -> &Value {
+        &report(&self.results, checker)["verdict"]
+    }
+
+    /// Asserts the verdict of another checker.
+    #[track_caller]
+    pub(crate) fn and(self, checker: &str, verdict: &str) -> FinishedRun {
+        assert_verdict(&self.results, checker, verdict);
+        self
+    }
+
+    #[track_caller]
+    pub(crate) fn prints(self, text: &str) -> FinishedRun {
+        assert!(self.output.contains(text), "the output lacks {text:?}");
+        self
+    }
+}

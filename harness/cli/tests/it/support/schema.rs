@@ -1,0 +1,36 @@
+//! Validates `--json` output against `docs/schema/output.json`.
+
+use std::sync::LazyLock;
+
+use jsonschema::Validator;
+use serde_json::Value;
+
+pub(crate) static SCHEMA: LazyLock<(Value, Validator)> = LazyLock::new(|| {
+    let mut schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
+    jsonschema::meta::validate(&schema).unwrap();
+    // Members may be added for those who read it; here each must be known. What a command says is spread over
+    // several parts, which have no type of their own: they are closed together.
+    close(&mut schema["$defs"]);
+    schema["unevaluatedProperties"] = false.into();
+    let validator = jsonschema::validator_for(&schema).unwrap();
+    (schema, validator)
+});
+
+fn close(schema: &mut Value) {
+    match schema {
+        Value::Object(members) => {
+            members.values_mut().for_each(close);
+            if members.get("type") == Some(&"object".into()) && members.contains_key("properties") {
+                members.entry("additionalProperties").or_insert(false.into());
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(close),
+        _ => {}
+    }
+}
+
+#[track_caller]
+pub(crate) fn assert_matches_schema(said: &Value) {
+    let wrong: Vec<String> = SCHEMA.1.iter_errors(said).map(|e| format!("{}: {e}", e.instance_path())).collect();
+    assert!(wrong.is_empty(), "{}\n{said:#}", wrong.join("\n"));
+}

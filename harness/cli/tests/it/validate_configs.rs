@@ -1,0 +1,128 @@
+//! `duress validate` on configuration files: exit codes, output formats and options. The parsers and rules have their
+//! own tests in `duress-configs`.
+
+use std::process::Output;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{duress, finish, root};
+
+const DURABLE_REDIS: &str = "appendonly yes\nappendfsync always\nrequirepass hunter2\n";
+
+/// A temporary working directory with these files.
+fn directory(files: &[(&str, &str)]) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        std::fs::write(directory.path().join(name), text).unwrap();
+    }
+    directory
+}
+
+fn validate(directory: &TempDir, arguments: &str) -> Output {
+    let mut command = duress(&["validate"]);
+    command.args(arguments.split(' ')).current_dir(directory.path());
+    command.env_remove("GITHUB_ACTIONS").env_remove("GITHUB_WORKSPACE");
+    finish(command)
+}
+
+/// The exit code, and the JSON result or error.
+fn validate_json(directory: &TempDir, arguments: &str) -> (i32, Value) {
+    let output = validate(directory, &format!("{arguments} --json"));
+    let text = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
+    (output.status.code().unwrap(), serde_json::from_slice(text).unwrap_or_else(|_| panic!("{output:?}")))
+}
+
+/// The status of each required guarantee.
+fn required(result: &Value) -> Value {
+    let guarantees = result["guarantees"].as_array().unwrap().iter().filter(|one| one["required"] == true);
+    guarantees.map(|one| (one["name"].as_str().unwrap(), one["status"].clone())).collect()
+}
+
+#[test]
+fn the_verdict_is_about_the_stated_guarantees() {
+    let directory = directory(&[
+        ("durable.conf", DURABLE_REDIS),
+        ("local.conf", "synchronous_standby_names = 'ANY 1 (a, b)'\nsynchronous_commit = local\n"),
+        ("patroni.yml", "scope: demo\nname: a\n"),
+        ("etcd.yml", "heartbeat-interval: 500\nelection-timeout: 1000\n"),
+        ("comments", "# appendonly yes\n"),
+    ]);
+    let schema = std::fs::read(root().join("docs/schema/output.json")).unwrap();
+    let schema = jsonschema::validator_for(&serde_json::from_slice(&schema).unwrap()).unwrap();
+    for (arguments, code, verdict, guarantees) in [
+        ("durable.conf", 0, "valid", json!({ "durability": "provided" })),
+        ("durable.conf --guarantee failover", 1, "invalid", json!({ "failover": "violated" })),
+        ("local.conf", 1, "invalid", json!({ "durability": "provided", "failover": "violated" })),
+        ("local.conf --guarantee durability", 0, "valid", json!({ "durability": "provided" })),
+        ("patroni.yml", 2, "unknown", json!({ "durability": "provided", "failover": "undetermined" })),
+        ("etcd.yml", 1, "invalid", json!({ "durability": "undetermined" })),
+        ("comments --product valkey", 1, "invalid", json!({ "durability": "violated" })),
+    ] {
+        let (actual_code, result) = validate_json(&directory, arguments);
+        assert_eq!(
+            (actual_code, &result["verdict"], required(&result)),
+            (code, &json!(verdict), guarantees),
+            "{result:#}"
+        );
+        schema.validate(&result).unwrap();
+        assert_eq!(validate(&directory, arguments).status.code(), Some(code), "{arguments}");
+    }
+}
+
+#[test]
+fn unexamined_settings_are_listed_without_values_or_control_characters() {
+    let directory = directory(&[("redis.conf", &format!("{DURABLE_REDIS}module.\u{1b}[2J 1\n"))]);
+    let (_, result) = validate_json(&directory, "redis.conf");
+    assert_eq!(result["unexamined"][0], json!({ "setting": "requirepass", "place": "redis.conf:3" }));
+    assert_eq!(result["examined"].as_array().unwrap().len(), 2);
+    let text = String::from_utf8(validate(&directory, "redis.conf").stdout).unwrap();
+    assert!(text.contains("Not examined: requirepass, module.") && !text.contains('\u{1b}'), "{text}");
+    assert!(!text.contains("hunter2") && !result.to_string().contains("hunter2"));
+}
+
+#[test]
+fn ci_reports_point_at_the_line_in_the_included_file() {
+    let directory = directory(&[
+        ("postgresql.conf", "synchronous_standby_names = '*'\ninclude 'tuning.conf'\n"),
+        ("tuning.conf", "# speed\nfsync = off\n"),
+    ]);
+    let output = validate(&directory, "postgresql.conf --junit j.xml --sarif s.json --markdown m.md --no-report");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
+    assert!(
+        read("j.xml").contains(r#"<testsuites name="duress" tests="3" failures="1" errors="0""#),
+        "{}",
+        read("j.xml")
+    );
+    assert!(read("m.md").contains("tuning.conf:2: fsync is off"), "{}", read("m.md"));
+    let sarif: Value = serde_json::from_str(&read("s.json")).unwrap();
+    let [result] = &sarif["runs"][0]["results"].as_array().unwrap()[..] else { panic!("{sarif:#}") };
+    assert_eq!(result["ruleId"], "duress/durability");
+    assert_eq!(
+        result["locations"][0]["physicalLocation"],
+        json!({ "artifactLocation": { "uri": "tuning.conf" }, "region": { "startLine": 2 } })
+    );
+}
+
+#[test]
+fn inapplicable_options_and_unreadable_files_are_usage_errors() {
+    let directory = directory(&[
+        ("redis.conf", DURABLE_REDIS),
+        ("cycle.conf", "appendonly yes\ninclude cycle.conf\n"),
+        ("scenario.yaml", "target: paxos\n"),
+        ("other.ini", "[section]\nkey = 1\n"),
+    ]);
+    for (arguments, expected) in [
+        ("redis.conf --set a=1 --out runs --time 1s", "--set, --out, --time cannot be used"),
+        ("redis.conf --matrix a=1..2", "--matrix cannot be used"),
+        ("scenario.yaml --guarantee durability", "need a configuration file"),
+        ("--product redis", "need a configuration file"),
+        ("cycle.conf", "cycle.conf:2: cannot include cycle.conf: the includes form a cycle"),
+        ("other.ini", "add --product"),
+    ] {
+        let (code, result) = validate_json(&directory, arguments);
+        assert_eq!(code, 255, "{arguments}: {result}");
+        assert!(result["error"]["message"].as_str().unwrap().contains(expected), "{arguments}: {result}");
+    }
+}

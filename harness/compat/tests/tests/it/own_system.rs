@@ -1,0 +1,40 @@
+//! The released `examples/own-system`.
+
+use duress_testkit::requires;
+
+use crate::program::TestProgram;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_frozen-own-system");
+
+#[test]
+fn has_its_own_name_and_only_its_own_target() {
+    let program = TestProgram::new(BINARY);
+    program.expect("--help", 0, &["Usage: frozen-own-system [OPTIONS] <COMMAND>"]);
+    program.expect("list targets", 0, &["mirrors", "reads"]);
+    program.expect("run --target paxos", 255, &["frozen-own-system: ", "mirrors"]);
+}
+
+#[test]
+fn the_model_checker_finds_the_stale_read() {
+    let program = TestProgram::new(BINARY);
+    assert_eq!(program.json("model mirrors", 0)["verdict"], "valid");
+    program.expect("model mirrors --set target.reads=anywhere", 1, &["INVALID", "it is unset"]);
+}
+
+#[test]
+fn a_hunt_finds_the_stale_read_and_replays_it() {
+    let program = TestProgram::new(BINARY);
+    assert_eq!(program.json("hunt --seed 1 --seeds 200", 0)["verdict"], "valid");
+    let output = program.expect("hunt --set target.reads=anywhere --seed 1", 1, &[]);
+    let replay = output.lines().find_map(|line| line.trim().strip_prefix("replay: frozen-own-system "));
+    let replayed = program.json(replay.expect(&output), 1);
+    assert_eq!((&replayed["property"], &replayed["same_run"]), (&"linearizable".into(), &true.into()));
+}
+
+#[requires("userns")]
+#[test]
+fn runs_on_a_real_cluster() {
+    let program = TestProgram::new(BINARY);
+    program.expect("run --time 3s --rate 300 --faults partition,pause --seed 5", 0, &["frozen-own-system run"]);
+    program.assert_valid("check duress-runs/mirrors-register/latest", "linearizable");
+}
