@@ -1,34 +1,29 @@
-//! `duress hunt`: many simulated runs, what they found, and what they say.
-
-use std::collections::BTreeMap;
-use std::io::IsTerminal;
-use std::path::Path;
-use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
-use clap::Args;
-use duress_checkers::{Class, Verdict};
-use duress_fault::Kind;
-use duress_hunt::{Case, Extras, Found, Hunted, Options, Progress, Property, Repro, Shrunk, Size, statistics, story};
-use duress_report::text::shell_path;
-use duress_scenario::Scenario;
-use duress_sim::{Chance, SimRun, Situation};
-use serde_json::json;
-
-use crate::args::{ReportArgs, ScenarioArgs};
-use crate::exit::Failure;
-use crate::rundir::RunDir;
-use crate::simulated::{simulator, write};
-use crate::{assemble, options, out, program, reports};
+//! `duress hunt`: searches many seeds for a violation.
 
 mod coverage;
 pub(crate) mod live;
-mod page;
-mod seeds;
+mod report;
 
-use seeds::Store;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::Args;
+use duress_checkers::{Class, Verdict};
+use duress_engine::files::write;
+use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport};
+use duress_engine::scenario::{describe, duration};
+use duress_engine::{Failure, program};
+use duress_fault::Kind;
+use duress_hunt::{Divergence, Extras, Hunted, Progress, statistics};
+use duress_report::text::shell_path;
+use duress_scenario::Scenario;
+use serde_json::json;
+
+use crate::args::{ReportArgs, ScenarioArgs};
+use crate::frontend::engine;
+use crate::{options, out, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -78,72 +73,57 @@ pub(crate) struct HuntArgs {
     pub(crate) reports: ReportArgs,
 }
 
-/// Unless told otherwise a hunt lasts this long.
-const TIME: Duration = Duration::from_secs(60);
+/// The directory of regression seeds. The user opts in by creating it.
+const REGRESSIONS: &str = "duress-seeds";
+
+impl HuntArgs {
+    fn options(&self) -> Result<HuntOptions, Failure> {
+        Ok(HuntOptions {
+            seeds: self.seeds,
+            time: self.time.as_ref().map(|text| duration("--time", text)).transpose()?,
+            jobs: self.jobs.map(usize::from),
+            keep_going: self.keep_going,
+            also: self.also.clone(),
+            shrink: duration("--shrink", &self.shrink)?,
+            out: Some(self.asked.out.clone()),
+            regressions: Some(PathBuf::from(REGRESSIONS)).filter(|folder| folder.is_dir()),
+        })
+    }
+}
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::outputs::begin(&args.reports, None);
     let asked = &args.asked;
     let scenario = options::scenario(asked, None)?;
-    assemble::can_be_simulated(&scenario)?;
-    let how = how(args, &scenario)?;
-    let shrink = options::duration("--shrink", &args.shrink)?;
     let progress = Arc::new(Progress::default());
     live::stop_on_signal(progress.clone())?;
     live::show_one_panic();
-    let directory = RunDir::create(&asked.out, &format!("{}-hunt", scenario.name))?;
-    write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+    let hunt = Hunt::new(engine(), &scenario, &args.options()?)?;
+    let directory = hunt.directory().expect("`out` is set").clone();
+    let how = hunt.options().clone();
     let say = |line: String| {
         if !asked.json {
             println!("{line}");
         }
     };
-    say(options::describe(&scenario));
+    say(describe(&scenario));
     let extras: Vec<&str> = how.extras.kinds.iter().map(|extra| extra.name()).collect();
     if !extras.is_empty() {
         say(format!("also: {}", extras.join(", ")));
     }
     say(format!("seeds from {} on {} threads; kept in {}\n", how.base, how.jobs, directory.path().display()));
-    let mut store = Store::open(Path::new(seeds::FOLDER), &scenario.name);
-    let mut hunted = match &store {
-        Some(store) => tried(store, &scenario, &how, &progress, &say)?,
-        None => Hunted::default(),
-    };
-    if !is_enough(&hunted, &how) {
-        hunted.add(watched(&scenario, &how, asked.json, &progress)?);
-    }
-    if let Some(store) = &mut store {
-        match store.add(&hunted) {
-            Ok(true) => say(format!("the seed is kept in {}", store.file().display())),
-            Ok(false) => {}
-            Err(error) => eprintln!("the seed is not kept: {}: {error}", store.file().display()),
-        }
-    }
-    if let Some((seed, words)) = &hunted.broken {
-        let words = format!("the simulator failed in the run with seed {seed}, which is a fault of Duress: {words}");
-        return Err(Failure::Infrastructure(words));
-    }
-    let verdict = verdict(&hunted);
-    say(summary(&hunted));
-    let mut kept = Vec::new();
-    for (property, found) in &hunted.findings {
-        let kept_finding = keep(&scenario, &how, property, found, shrink, &directory)?;
+    let mut spinner = None;
+    let report = hunt.run(&progress, &mut |event| {
         if !asked.json {
-            kept_finding.print(hunted.runs);
+            show_event(event, &progress, &mut spinner);
         }
-        kept.push(kept_finding);
-    }
-    let situations = duress_hunt::coverage::with_zeros(&hunted.coverage, &scenario, &how.extras.kinds);
+    })?;
     let respected = reports::price_of_lies(&scenario, &how.extras.kinds).or_else(|| assumption(&scenario, &how.extras));
-    let findings: Vec<_> = kept.iter().map(Kept::results).collect();
-    let mut results = results(&hunted, verdict, &findings, &situations);
-    results["assumption"] = respected.clone().into();
-    let undecided = hunted.first_unknown.map(|seed| keep_undecided(&scenario, &how, seed, &directory)).transpose()?;
-    results["first_unknown_repro"] = json!(undecided.as_ref().map(|file| file.to_string_lossy()));
+    let mut results = results(&report, respected.as_deref());
     write(&directory.path().join("hunt.json"), format!("{results:#}\n").as_bytes())?;
-    let stored = coverage::stored(&situations);
+    let stored = coverage::stored(&report.coverage);
     write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
-    let outcome = page::Outcome { scenario: &scenario, hunted: &hunted, kept: &kept, situations: &situations, verdict };
+    let outcome = report::Outcome { scenario: &scenario, report: &report };
     if !args.reports.no_report {
         outcome.page(&directory);
     }
@@ -156,107 +136,36 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
             .unwrap_or_default();
         out::json("hunt", Some(&scenario), results);
     } else {
-        say(coverage::table(&situations));
-        say(facts(&hunted));
+        say(coverage::table(&report.coverage));
+        say(facts(&report.stats));
         respected.into_iter().for_each(say);
-        say(words(&hunted, verdict));
-        if let Some(file) = undecided {
-            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), shell_path(&file)));
+        say(report.conclusion());
+        if let Some(file) = &report.undecided {
+            say(format!("\nthe first run that says nothing: {} replay {} --trace", program::name(), shell_path(file)));
         }
         if !args.reports.no_report {
             say(format!("\nthe whole story: {}", directory.report().display()));
         }
     }
     let told = outcome.told(asked.scenario.as_deref(), &directory);
-    Ok(reports::tell(&args.reports, &[told], verdict, asked.json))
+    Ok(reports::tell(&args.reports, &[told], report.verdict, asked.json))
 }
 
-fn how(args: &HuntArgs, scenario: &Scenario) -> Result<Options, Failure> {
-    let time = args.time.as_ref().map(|text| options::duration("--time", text)).transpose()?;
-    let extras = match &args.also {
-        None => duress_hunt::implied(scenario),
-        Some(names) => {
-            let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.name()).collect();
-            let names = names.iter().filter(|name| *name != "none");
-            let extra = |name: &String| {
-                Kind::named(name).ok_or_else(|| {
-                    Failure::Usage(format!("--also {name}: there is no such fault; choose from {}", known.join(", ")))
-                })
-            };
-            Extras { kinds: names.map(extra).collect::<Result<_, _>>()?, asked: true }
+fn show_event(event: HuntEvent<'_>, progress: &Arc<Progress>, spinner: &mut Option<live::Spinner>) {
+    match event {
+        HuntEvent::RegressionFailed(seed, file) => println!("seed {seed} of {} still finds something", file.display()),
+        HuntEvent::RegressionsPassed(count, file) => {
+            println!("{count} seeds of {} find nothing any more", file.display())
         }
-    };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    Ok(Options {
-        runs: args.seeds,
-        time: if args.seeds.is_none() { Some(time.unwrap_or(TIME)) } else { time },
-        jobs: args.jobs.map_or(cores, usize::from).clamp(1, 512),
-        keep_going: args.keep_going,
-        base: scenario.seed.unwrap_or_default(),
-        extras,
-    })
-}
-
-/// Whether a hunt is over with this.
-fn is_enough(hunted: &Hunted, how: &Options) -> bool {
-    hunted.broken.is_some() || (!hunted.findings.is_empty() && !how.keep_going)
-}
-
-/// Tries the seeds that have found something before. Those that are clean now are only counted; what the others
-/// say is the beginning of what the hunt finds.
-fn tried(
-    store: &Store,
-    scenario: &Scenario,
-    how: &Options,
-    progress: &Progress,
-    say: &dyn Fn(String),
-) -> Result<Hunted, Failure> {
-    let (mut fixed, mut all) = (0, Hunted::default());
-    for seed in store.seeds() {
-        let hunted = duress_hunt::hunt(scenario, &seeds::only(seed, how), &simulator, progress);
-        let hunted = hunted.map_err(|e| Failure::infrastructure("can't start the threads", e))?;
-        if hunted.clean() > 0 {
-            fixed += 1;
-            continue;
+        HuntEvent::SearchStarted => {
+            *spinner = std::io::stderr().is_terminal().then(|| live::Spinner::start(progress.clone()))
         }
-        if !hunted.findings.is_empty() {
-            say(format!("seed {seed} of {} still finds something", store.file().display()));
+        HuntEvent::SearchEnded => *spinner = None,
+        HuntEvent::RegressionAdded(file) => println!("the seed is kept in {}", file.display()),
+        HuntEvent::Totals(stats) => println!("{}", summary(stats)),
+        HuntEvent::Found(finding, runs) => {
+            println!("\n{}\n  replay: {}", finding.describe(runs), finding.replay(engine()))
         }
-        all.add(hunted);
-        if all.interrupted || is_enough(&all, how) {
-            break;
-        }
-    }
-    if fixed > 0 {
-        say(format!("{fixed} seeds of {} find nothing any more", store.file().display()));
-    }
-    Ok(all)
-}
-
-/// Hunts, with a line that lives where somebody looks at a terminal.
-pub(crate) fn watched(scenario: &Scenario, how: &Options, quiet: bool, progress: &Progress) -> Result<Hunted, Failure> {
-    let over = AtomicBool::new(false);
-    let hunted = std::thread::scope(|scope| {
-        if !quiet && std::io::stderr().is_terminal() {
-            scope.spawn(|| live::show(progress, &over));
-        }
-        let make = || simulator();
-        let hunted = duress_hunt::hunt(scenario, how, &make, progress);
-        over.store(true, Ordering::Relaxed);
-        hunted
-    });
-    hunted.map_err(|e| Failure::infrastructure("can't start the threads", e))
-}
-
-/// Whatever was found is a broken promise: that a healed cluster serves again is one, too.
-fn verdict(hunted: &Hunted) -> Verdict {
-    if !hunted.findings.is_empty() {
-        Verdict::Invalid
-    } else if hunted.clean() == 0 || hunted.interrupted {
-        // What the other runs would have shown is not known.
-        Verdict::Unknown
-    } else {
-        Verdict::Valid
     }
 }
 
@@ -273,172 +182,14 @@ fn summary(hunted: &Hunted) -> String {
     )
 }
 
-/// A finding that was made small and is kept in a file.
-pub(crate) struct Kept {
-    pub(crate) property: Property,
-    /// In how many runs it was found.
-    count: u64,
-    seed: u64,
-    pub(crate) shrunk: Shrunk,
-    /// Options of the target that are not as the scenario has them, and what that has.
-    options: Vec<String>,
-    path: std::path::PathBuf,
-}
-
-/// Shrinks the earliest run of a finding and keeps it in a file.
-pub(crate) fn keep(
-    scenario: &Scenario,
-    how: &Options,
-    property: &Property,
-    found: &Found,
-    time: Duration,
-    directory: &RunDir,
-) -> Result<Kept, Failure> {
-    let case = duress_hunt::case(scenario, how, found.seed);
-    let shrunk = duress_hunt::shrink(scenario, &case, property, &simulator, how.jobs, time).ok_or_else(|| {
-        Failure::Infrastructure(format!(
-            "seed {} violated {property} once and not again: the simulation is not deterministic",
-            found.seed
-        ))
-    })?;
-    let path = directory.path().join(format!("{property}.repro.yaml"));
-    write_repro(&path, property.clone(), shrunk.violation.summary.clone(), shrunk.case.clone(), &shrunk.run)?;
-    let (target, asked) = (&shrunk.case.scenario.target, &scenario.target);
-    let option = |name| {
-        let [drawn, asked] = [target, asked].map(|target| duress_core::plugin::docs::typed(target.options().get(name)));
-        format!("target.{name}={drawn} (the scenario has {asked})")
-    };
-    let options = target.unlike(asked).into_iter().map(option).collect();
-    Ok(Kept { property: property.clone(), count: found.count, seed: found.seed, shrunk, options, path })
-}
-
-/// Keeps a run that says nothing in a file, as it is, so that one can see why. It is no finding, and not named as one.
-fn keep_undecided(
-    scenario: &Scenario,
-    how: &Options,
-    seed: u64,
-    directory: &RunDir,
-) -> Result<std::path::PathBuf, Failure> {
-    let case = duress_hunt::case(scenario, how, seed);
-    let (run, path) = (simulator().simulate(&case), directory.path().join("undecided.yaml"));
-    write_repro(&path, Property::named("undecided"), format!("The run with seed {seed} says nothing."), case, &run)?;
-    Ok(path)
-}
-
-fn write_repro(path: &Path, property: Property, summary: String, case: Case, run: &SimRun) -> Result<(), Failure> {
-    let repro = Repro { version: crate::version(), property, summary, trace_hash: run.trace_hash, case };
-    write(path, repro.to_yaml().as_bytes())
-}
-
-impl Kept {
-    fn print(&self, runs: u64) {
-        let Shrunk { case, violation, run, before, after, tried, complete, took } = &self.shrunk;
-        println!("\nFOUND {}: {}", self.property, violation.summary);
-        println!("  in {} of {} runs, first with seed {}", self.count, statistics::grouped(runs), self.seed);
-        println!("  shrunk from {}", size(before));
-        println!("         to   {}", size(after));
-        let end = if *complete { "" } else { ", and time was over: it may get smaller with a longer --shrink" };
-        println!("  in {:.1} s and {} tries{end}", took.as_secs_f64(), statistics::grouped(*tried));
-        if !self.options.is_empty() {
-            println!("  with {}", self.options.join(", "));
-        }
-        if let Chance::Only(links) = &case.chance
-            && !links.is_empty()
-        {
-            println!("  left to chance: {}", chance(links));
-        }
-        for line in story::story(&run.events, &violation.core) {
-            println!("  {line}");
-        }
-        for line in &violation.explanation {
-            println!("  {line}");
-        }
-        println!("  replay: {}", self.replay());
-    }
-
-    pub(crate) fn results(&self) -> serde_json::Value {
-        let Shrunk { violation, run, before, after, tried, complete, took, .. } = &self.shrunk;
-        let size = |size: &Size| {
-            json!({
-                "faults": size.faults,
-                "nodes": size.nodes,
-                "clients": size.clients,
-                "keys": size.keys,
-                "operations": size.operations,
-                "messages_left_to_chance": size.chance,
-            })
-        };
-        json!({
-            "property": self.property.name(),
-            "class": class(&self.property),
-            "summary": violation.summary,
-            "explanation": violation.explanation,
-            "story": story::story(&run.events, &violation.core),
-            "runs": self.count,
-            "seed": self.seed,
-            "faults": after.faults,
-            "nodes": after.nodes,
-            "operations": after.operations,
-            "options": self.options,
-            "before": size(before),
-            "after": size(after),
-            "tried": tried,
-            "shrunk_completely": complete,
-            "shrunk_in_s": took.as_secs_f64(),
-            "trace_hash": format!("{:016x}", run.trace_hash),
-            "repro": self.path.to_string_lossy(),
-        })
-    }
-}
-
-/// Which kind of not valid a finding is.
-fn class(property: &Property) -> Class {
-    match property {
-        Property::Unavailable => Class::Unavailable,
-        Property::Checker(_) | Property::Convergence | Property::Panic => Class::Bug,
-    }
-}
-
-/// A case's size in words.
-fn size(size: &Size) -> String {
-    let count = |number: u64, what: &str| {
-        let s = if number == 1 { "" } else { "s" };
-        format!("{} {what}{s}", statistics::grouped(number))
-    };
-    format!(
-        "{}, {}, {}, {}, {}, {} left to chance",
-        count(size.faults as u64, "fault"),
-        count(u64::from(size.nodes), "node"),
-        count(u64::from(size.clients), "client host"),
-        count(u64::from(size.keys), "key"),
-        count(size.operations as u64, "operation"),
-        count(size.chance, "message"),
-    )
-}
-
-/// `n1 -> n2: 4, 7-9`.
-fn chance(
-    links: &BTreeMap<(duress_core::history::Host, duress_core::history::Host), Vec<std::ops::RangeInclusive<u64>>>,
-) -> String {
-    let range = |range: &std::ops::RangeInclusive<u64>| match range.start() == range.end() {
-        true => range.start().to_string(),
-        false => format!("{}-{}", range.start(), range.end()),
-    };
-    let link = |((from, to), ranges): (&(_, _), &Vec<_>)| {
-        let ranges: Vec<String> = ranges.iter().map(range).collect();
-        format!("{from} -> {to}: {}", ranges.join(", "))
-    };
-    links.iter().map(link).collect::<Vec<_>>().join("; ")
-}
-
-fn results(
-    hunted: &Hunted,
-    verdict: Verdict,
-    findings: &[serde_json::Value],
-    situations: &BTreeMap<Situation, u64>,
-) -> serde_json::Value {
+fn results(report: &HuntReport, assumption: Option<&str>) -> serde_json::Value {
+    let (hunted, verdict) = (&report.stats, report.verdict);
+    let findings: Vec<_> = report.findings.iter().map(Finding::results).collect();
+    let nondeterminism = hunted.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| {
+json!({ "seed": seed, "event": event, "first": first, "second": second })
+});
     let inconclusive = (verdict == Verdict::Unknown).then_some(Class::Inconclusive);
-    let class = hunted.findings.keys().map(class).max().or(inconclusive);
+    let class = report.findings.iter().map(Finding::class).max().or(inconclusive);
     json!({
         "verdict": verdict,
         "class": class,
@@ -457,7 +208,10 @@ fn results(
         "elapsed_s": hunted.elapsed.as_secs_f64(),
         "findings": findings,
         "facts": hunted.facts,
-        "coverage": coverage::stored(situations),
+        "coverage": coverage::stored(&report.coverage),
+        "assumption": assumption,
+        "first_unknown_repro": report.undecided.as_ref().map(|file| file.to_string_lossy()),
+        "nondeterminism": nondeterminism,
     })
 }
 
@@ -466,26 +220,6 @@ fn facts(hunted: &Hunted) -> String {
     let fact = |(what, count): (&smol_str::SmolStr, &u64)| format!("{what} {} times", statistics::grouped(*count));
     let facts: Vec<String> = hunted.facts.iter().map(fact).collect();
     if facts.is_empty() { String::new() } else { format!("nodes stated: {}\n", facts.join(", ")) }
-}
-
-fn words(hunted: &Hunted, verdict: Verdict) -> String {
-    let mut text = statistics::in_words(hunted.failed, hunted.failed + hunted.clean());
-    if let Some(seed) = hunted.first_unknown {
-        text.push_str(&match hunted.unknown {
-            1 => format!("\n1 more run says nothing, with seed {seed}:"),
-            more => format!("\n{} more runs say nothing, the first with seed {seed}:", statistics::grouped(more)),
-        });
-        for (reason, count) in &hunted.reasons {
-            text.push_str(&format!("\n  {count} x {reason}"));
-        }
-    }
-    let why = match hunted.interrupted {
-        true if verdict == Verdict::Unknown => ": interrupted, and nothing was found until then",
-        true => "; it was interrupted, and there may be more",
-        false => "",
-    };
-    let verdict = verdict.to_string().to_uppercase();
-    format!("{text}\n\n{verdict}{why}")
 }
 
 /// What the target assumes of clocks, and whether this hunt's faults respected that.

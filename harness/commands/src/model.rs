@@ -3,19 +3,21 @@
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Args;
-use duress_checkers::Verdict;
+use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport};
+use duress_engine::scenario::{duration, resolve};
+use duress_engine::{Failure, exit};
+use duress_hunt::statistics::grouped;
 use duress_hunt::{What, trace};
-use duress_model_check::{Bounds, Nodes, Outcome, Place, Progress, Search, Small, Stopped, Story};
-use duress_scenario::{Options, Scenario, Target};
+use duress_model_check::{Place, Progress, Story};
+use duress_scenario::{Options, Scenario};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use smol_str::ToSmolStr;
 
-use crate::exit::{self, Failure};
-use crate::{options, out, plugs};
+use crate::frontend::engine;
+use crate::out;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -115,40 +117,49 @@ fn address(text: &str) -> Result<SocketAddr, String> {
     port.or_else(|_| text.parse()).map_err(|_| "write a port, or an address such as 127.0.0.1:3000".into())
 }
 
+impl ModelArgs {
+    fn options(&self) -> Result<ModelCheckOptions, Failure> {
+        Ok(ModelCheckOptions {
+            ops: self.ops,
+            timeouts: self.timeouts,
+            crashes: self.crashes,
+            duplicates: self.duplicates,
+            retries: self.retries,
+            terms: self.terms,
+            in_flight: self.in_flight,
+            reordering: self.reordering,
+            overlapping_syncs: self.overlapping_syncs,
+            skewed_clocks: self.skewed_clocks,
+            cold: self.cold,
+            clients: self.clients.clone(),
+            max_states: usize::try_from(self.max_states).unwrap_or(usize::MAX),
+            time: duration("--time", &self.time)?,
+            threads: self.threads.map(usize::from),
+        })
+    }
+}
+
 pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     let scenario = scenario(args)?;
-    let target = &scenario.target;
-    let small = small(&scenario)?;
-    let kit = plugs::of(&scenario)?.machines();
-    let kit = kit.ok_or_else(|| Failure::Usage(format!("a {} target has no machines to explore", target.kind())))?;
-    let machines = kit.explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
-    let bounds = bounds(args, &small, target)?;
+    let model = ModelCheck::new(engine(), &scenario, &args.options()?)?;
+    let bounds = model.bounds().to_string();
     if let Some(addr) = args.explore {
-        let say = |addr: SocketAddr| println!("explorer at http://{addr}/ (until interrupted)\n{bounds}");
-        return match duress_model_check::explore(machines, small, bounds.clone(), addr, say) {
-            Ok(()) => Ok(ExitCode::SUCCESS),
-            Err(e) => Err(Failure::Usage(format!("can't serve at {addr}: {e}"))),
-        };
+        model.serve(addr, &|addr| println!("explorer at http://{addr}/ (until interrupted)\n{bounds}"))?;
+        return Ok(ExitCode::SUCCESS);
     }
-    let time = options::duration("--time", &args.time)?;
-    let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-    let search = Search {
-        threads: args.threads.map_or_else(cores, usize::from),
-        max_states: usize::try_from(args.max_states).unwrap_or(usize::MAX),
-        time,
-    };
-    let asked = asked(&scenario);
     if !args.json {
-        println!("{asked}\nup to: {bounds}\n");
+        println!("{}\nup to: {bounds}\n", asked(&scenario));
     }
-    let (outcome, elapsed) = explored(machines, small, bounds, &search);
-    let verdict = verdict(&outcome);
+    let report = explored(model);
     if args.json {
-        out::json("model", Some(&scenario), results(&scenario, &outcome, verdict, elapsed));
+        out::json("model", Some(&scenario), results(&scenario, &report));
     } else {
-        print!("{}", words(&scenario, &small, &outcome, elapsed, args.chart));
+        println!("{report}");
+        if let Some(counterexample) = report.outcome.counterexample.as_ref().filter(|_| args.chart) {
+            print!("\n{}", chart(&scenario, counterexample));
+        }
     }
-    Ok(exit::of(verdict))
+    Ok(exit::of(report.verdict))
 }
 
 /// The target is described as in a scenario, so that everything has the same names and defaults.
@@ -164,103 +175,11 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
             set: args.set.clone(),
             ..Options::default()
         };
-        Scenario::from_options(&options, &plugs::all()).map_err(|e| Failure::Usage(e.to_string()))
+        resolve(engine(), None, &options)
     };
     let usual = of(args.nodes.clone())?;
     // Each node more makes for many times as many states.
     if args.nodes.is_none() && usual.target.nodes() > 3 { of(Some("3".into())) } else { Ok(usual) }
-}
-
-/// The scenario's workload in miniature.
-fn small(scenario: &Scenario) -> Result<Small, Failure> {
-    let name = scenario.workload.kind();
-    if let Some(bug) = scenario.target.bug()
-        && let Some(other) = bug.workload.filter(|other| *other != name)
-    {
-        let why = format!("{} shows with the {other} workload only: add --workload {other}, or hunt for it", bug.name);
-        return Err(Failure::Usage(why));
-    }
-    let small = plugs::workload(name).and_then(|workload| workload.small());
-    small.ok_or_else(|| {
-        let can = plugs::workloads().iter().filter(|workload| workload.small().is_some());
-        let can: Vec<&str> = can.map(|workload| workload.name()).collect();
-        Failure::Usage(format!("the {name} workload can't be explored; --workload takes {}", can.join(", ")))
-    })
-}
-
-fn bounds(args: &ModelArgs, small: &Small, target: &Target) -> Result<Bounds, Failure> {
-    let mut bounds = Bounds {
-        timeouts: args.timeouts,
-        crashes: args.crashes,
-        duplicates: args.duplicates,
-        retries: args.retries,
-        terms: args.terms,
-        in_flight: args.in_flight,
-        reordering: args.reordering,
-        overlapping_syncs: args.overlapping_syncs,
-        skewed_clocks: args.skewed_clocks,
-        warm: !args.cold,
-        max_steps: usize::MAX,
-        ..Bounds::new(small, args.ops.into())
-    };
-    let known =
-        |word: &str| {
-            let word = word.trim();
-            let name =
-                small.names.iter().copied().find(|name| *name == word).ok_or_else(|| {
-                    Failure::Usage(format!("--client: `{word}` is none of {}", small.names.join(", ")))
-                })?;
-            match target.facts().serves(name) {
-                true => Ok(name),
-                false => Err(Failure::Usage(format!("--client: a {} target has no {name}", target.kind()))),
-            }
-        };
-    if !args.clients.is_empty() {
-        let scripts = args.clients.iter().map(|script| script.split(',').map(known).collect());
-        bounds.clients = scripts.collect::<Result<_, _>>()?;
-    }
-    Ok(bounds)
-}
-
-/// What exploring a tiny cluster has shown.
-pub(crate) struct Proof {
-    pub(crate) broken: bool,
-    pub(crate) words: String,
-}
-
-/// Explores every state of the scenario's target with as few nodes and operations as tell something, for so long.
-/// `None` if it can't be explored, or not to its end in that time: then nothing follows.
-pub(crate) fn tiny(scenario: &Scenario, time: Duration) -> Option<Proof> {
-    let small = small(scenario).ok()?;
-    let kit = plugs::of(scenario).ok()?.machines()?;
-    let began = std::time::Instant::now();
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    // Its own size, if that is small; else the smallest that there can be.
-    let own = scenario.target.nodes();
-    let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
-    let sizes = Some(scenario.target.clone()).filter(|_| own <= 3).into_iter().chain(fewer);
-    for target in sizes {
-        let machines = kit.explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
-        let bounds = Bounds { timeouts: 1, terms: 4, in_flight: 2, warm: true, ..Bounds::new(&small, 2) };
-        let left = time.saturating_sub(began.elapsed());
-        let search = Search { threads, max_states: 1_000_000, time: left.min(time / 2) };
-        let outcome = duress_model_check::check(machines, small, bounds, &search, &mut |_| ());
-        let (nodes, states) = (target.nodes(), grouped(outcome.unique_states));
-        match verdict(&outcome) {
-            Verdict::Valid => {
-                let words =
-                    format!("proved for {nodes} nodes, 2 operations: {}, in each of {states} states", small.promise);
-                return Some(Proof { broken: false, words });
-            }
-            Verdict::Invalid => {
-                let story = outcome.counterexample.map(|story| story.to_string()).unwrap_or_default();
-                let words = format!("broken with {nodes} nodes, 2 operations:\n{}", story.trim_end());
-                return Some(Proof { broken: true, words });
-            }
-            Verdict::Unknown => {}
-        }
-    }
-    None
 }
 
 fn asked(scenario: &Scenario) -> String {
@@ -270,96 +189,25 @@ fn asked(scenario: &Scenario) -> String {
 }
 
 /// Explores, and shows on a terminal how far it has come.
-fn explored(machines: Box<dyn Nodes>, small: Small, bounds: Bounds, search: &Search) -> (Outcome, Duration) {
+fn explored(model: ModelCheck) -> ModelCheckReport {
     let bar = match std::io::stderr().is_terminal() {
         true => ProgressBar::new_spinner(),
         false => ProgressBar::hidden(),
     };
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
-    let began = std::time::Instant::now();
-    let outcome = duress_model_check::check(machines, small, bounds, search, &mut |progress| {
+    let report = model.run(&mut |progress| {
         let Progress { elapsed, unique_states, depth, .. } = progress;
-        let rate = per_second(unique_states, elapsed);
+        let rate = (unique_states as f64 / elapsed.as_secs_f64().max(1e-6)) as u64;
         bar.set_message(format!(
             "{:.1} s | {} states, {}/s | {depth} steps deep",
             elapsed.as_secs_f64(),
-            grouped(unique_states),
+            grouped(unique_states as u64),
             grouped(rate)
         ));
         bar.tick();
     });
     bar.finish_and_clear();
-    (outcome, began.elapsed())
-}
-
-fn per_second(count: usize, elapsed: Duration) -> usize {
-    (count as f64 / elapsed.as_secs_f64().max(1e-6)) as usize
-}
-
-/// A number with commas between thousands.
-fn grouped(number: usize) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-fn verdict(outcome: &Outcome) -> Verdict {
-    match outcome {
-        Outcome { counterexample: Some(_), .. } => Verdict::Invalid,
-        // A cluster that never does its work keeps every promise.
-        outcome if outcome.complete() && outcome.never_seen.is_empty() => Verdict::Valid,
-        _ => Verdict::Unknown,
-    }
-}
-
-/// How much was explored.
-fn extent(stopped: Option<Stopped>) -> &'static str {
-    match stopped {
-        None => "complete: every state within the bounds was reached",
-        Some(Stopped::Found) => "ended by the counterexample",
-        Some(Stopped::States | Stopped::Steps) => "bounded: not all states were reached; raise --max-states",
-        Some(Stopped::Time) => "bounded: not all states were reached in time; raise --time",
-    }
-}
-
-fn words(scenario: &Scenario, small: &Small, outcome: &Outcome, elapsed: Duration, draw: bool) -> String {
-    let mut text = format!(
-        "{} states ({} steps tried, {} steps deep) in {:.2} s: {} states/s\n{}\n",
-        grouped(outcome.unique_states),
-        grouped(outcome.steps),
-        outcome.max_depth,
-        elapsed.as_secs_f64(),
-        grouped(per_second(outcome.unique_states, elapsed)),
-        extent(outcome.stopped),
-    );
-    if outcome.counterexample.is_none() {
-        for never in &outcome.never_seen {
-            text += &format!("never seen: {never}; nothing follows from the rest\n");
-        }
-    }
-    match &outcome.counterexample {
-        Some(story) => {
-            text += &format!("\nINVALID\n{story}\n");
-            if draw {
-                text += &format!("\n{}", chart(scenario, story));
-            }
-        }
-        None if verdict(outcome) == Verdict::Valid => {
-            text += &format!("\nVALID: {}", small.promise);
-            text += match scenario.target.leads() {
-                true => ", at most one node leads in a term, logs agree\n",
-                false => "\n",
-            };
-        }
-        None => text += "\nUNKNOWN: nothing was found broken\n",
-    }
-    text
+    report
 }
 
 /// A counterexample's messages, each where it arrives.
@@ -378,7 +226,8 @@ fn chart(scenario: &Scenario, story: &Story) -> String {
     trace::numbered(&scenario.node_names(), &steps)
 }
 
-fn results(scenario: &Scenario, outcome: &Outcome, verdict: Verdict, elapsed: Duration) -> serde_json::Value {
+fn results(scenario: &Scenario, report: &ModelCheckReport) -> serde_json::Value {
+    let ModelCheckReport { verdict, outcome, elapsed, .. } = report;
     let counterexample = outcome.counterexample.as_ref().map(|story| {
         let steps: Vec<_> = story.steps.iter().map(|step| json!({ "what": step.what, "then": step.then })).collect();
         json!({ "broken": story.broken, "start": story.start, "steps": steps, "end": story.end })
@@ -390,12 +239,12 @@ fn results(scenario: &Scenario, outcome: &Outcome, verdict: Verdict, elapsed: Du
         "bug": scenario.target.bug().map(|bug| bug.name),
         "bounds": outcome.bounds.to_string(),
         "complete": outcome.complete(),
-        "extent": extent(outcome.stopped),
+        "extent": report.extent(),
         "unique_states": outcome.unique_states,
         "steps": outcome.steps,
         "depth": outcome.max_depth,
         "seconds": elapsed.as_secs_f64(),
-        "states_per_second": per_second(outcome.unique_states, elapsed),
+        "states_per_second": report.states_per_second(),
         "never_seen": outcome.never_seen,
         "counterexample": counterexample,
     })

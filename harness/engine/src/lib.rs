@@ -1,1 +1,45 @@
-//! Runs, hunts, replays and checks as functions.
+//! Runs, hunts, replays and checks as functions. The command line and the `duress` library both call this crate.
+//!
+//! Nothing here parses arguments, prints or exits. The plugins and the sink for warnings arrive in an [`Engine`] value,
+//! so several engines with different targets can work in one process at the same time.
+//!
+//! | step | module |
+//! |---|---|
+//! | read a scenario | [`scenario`] |
+//! | choose its generator, client policy and checkers | [`assemble`] |
+//! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
+//! | store and check the run | [`run_dir`], [`check`], [`node_logs`] |
+
+pub mod assemble;
+pub mod check;
+mod engine;
+mod error;
+pub mod exit;
+pub mod files;
+mod frontend;
+pub mod hunt;
+mod interrupt;
+#[cfg(feature = "model-check")]
+pub mod model_check;
+pub mod node_logs;
+pub mod program;
+#[cfg(feature = "run")]
+pub mod real;
+mod registry;
+pub mod replay;
+pub mod run_dir;
+pub mod scenario;
+#[cfg(feature = "run")]
+pub mod script;
+#[cfg(feature = "run")]
+pub mod signals;
+pub mod simulation;
+
+pub use check::Judged;
+pub use engine::Engine;
+pub use error::Failure;
+pub use frontend::Frontend;
+pub use interrupt::{Interrupt, Interruption};
+pub use registry::Registry;
+pub use run_dir::RunDir;
+pub use simulation::SIM;

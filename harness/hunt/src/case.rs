@@ -7,7 +7,7 @@ use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::seed::Seed;
 use duress_scenario::{Faults, Scenario};
 use duress_sim::{Chance, Clocks, Course, Disk, Latency, Network, Numbering, SimPlan, Timed};
-use duress_workloads::{FinalOp, Generator, Next, Slot};
+use duress_workload_api::{FinalOp, Generator, Next, Slot};
 use smol_str::SmolStr;
 
 /// A run in the simulated world. Equal cases give equal runs.

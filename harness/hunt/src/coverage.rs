@@ -84,8 +84,8 @@ mod tests {
     fn what_never_came_about_is_there_with_a_zero() {
         let text = "target: {kind: paxos}\nworkload: {kind: register}\nfaults: {interval: 2s, duration: 1s, kinds: [partition]}\n";
         let plugs = Plugs {
-            targets: duress_kv::kit::TARGETS,
-            workloads: duress_workloads::plugs(),
+            targets: duress_kv::target::TARGETS,
+            workloads: duress_standard_workloads::plugs(),
             judges: duress_checkers::plugs(),
         };
         let scenario = Scenario::parse(text, "test", &[], &plugs).unwrap_or_else(|e| panic!("{e}"));

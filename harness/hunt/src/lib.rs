@@ -7,29 +7,32 @@
 //! - [`shrink()`] makes a case smaller while it violates the same [`Property`].
 //! - [`Repro`] is the file that a finding is kept in.
 //! - [`search_nearby`] looks for a stored violation after the code has changed.
-//! - [`story`] and [`trace`] tell what happens in a run.
+//! - [`counterexample`] and [`trace`] tell what happens in a run.
 //!
 //! What runs a case is a [`Simulator`], which whoever knows the target provides.
 
 mod case;
+pub mod counterexample;
 pub mod coverage;
-mod hunt;
-mod judge;
+mod determinism;
 mod nearby;
 mod repro;
+mod search;
 mod shrink;
+mod simulator;
 pub mod statistics;
-pub mod story;
 mod swarm;
 pub mod trace;
+mod violation;
 
 pub use case::{Case, Done, Gap, Selected, Selection};
-pub use hunt::{
-    BUDGET, Found, Growth, Hunted, MakeSimulator, Options, Progress, Simulator, case, hunt, target_checkers,
-};
-pub use judge::{Judgement, Property, Violation, judge};
+pub use counterexample as story;
+pub use determinism::Divergence;
 pub use nearby::{Nearby, Recurrence, search_nearby};
 pub use repro::{Repro, ReproError};
+pub use search::{BUDGET, Found, Growth, Hunted, Options, Progress, case, hunt};
 pub use shrink::{Shrunk, Size, concrete, shrink};
+pub use simulator::{MakeSimulator, Simulator, target_checkers};
 pub use swarm::{Extras, draw, implied};
 pub use trace::{Step, What};
+pub use violation::{Judgement, Property, Violation, judge};

@@ -5,7 +5,7 @@
 
 use duress_sim::{Chance, Numbering, SimRun};
 
-use crate::{BUDGET, Case, Property, Selection, Simulator, Violation, judge, target_checkers};
+use crate::{BUDGET, Case, Property, Selection, Simulator, Violation, judge};
 
 /// The result of a search.
 #[derive(Default)]
@@ -38,7 +38,7 @@ pub fn search_nearby(
     simulator: &mut dyn Simulator,
     mut keep_going: impl FnMut(u64) -> bool,
 ) -> Nearby {
-    let checkers = target_checkers(simulator, &case.scenario);
+    let checkers = simulator.checkers(&case.scenario);
     let mut nearby = Nearby::default();
     while keep_going(nearby.runs) {
         let case = variant(case, nearby.runs);

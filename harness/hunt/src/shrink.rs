@@ -6,21 +6,21 @@
 //! run still is what it was. Messages keep their numbers by when they are sent ([`Numbering::Kept`]),
 //! so that leaving out an early operation doesn't change how long later messages take. Where that
 //! isn't enough, because with fewer nodes or without chance another election is won by somebody else, a
-//! few other seeds are tried; and what stays long is looked for again in small runs ([`again`]), and
-//! shaken ([`shake`]).
+//! few other seeds are tried; and what stays long is looked for again in small runs ([`restart`]), and
+//! shaken ([`perturb`]).
 //!
 //! Candidates are tried on several threads, a few at a time, and the first that will do in the
 //! order in which they were thought of is taken: given enough time, the result is the same
 //! whatever the number of threads.
 
-mod again;
-mod chance;
-mod crew;
-mod minimise;
+mod ddmin;
+mod dimensions;
 mod operations;
-mod parts;
 mod passes;
-mod shake;
+mod perturb;
+mod randomness;
+mod restart;
+mod workers;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -30,12 +30,12 @@ use duress_core::history::{EventKind, Phase};
 use duress_scenario::{Scenario, Target};
 use duress_sim::{Chance, Network, Numbered, SimRun};
 
-use crate::story::is_probe;
+use crate::counterexample::is_probe;
 use crate::{Case, MakeSimulator, Property, Violation};
-use crew::Crew;
-use minimise::minimise;
+use ddmin::minimise;
+use workers::Crew;
 
-pub use parts::concrete;
+pub use dimensions::concrete;
 
 /// A case that is as small as the time allowed.
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ impl Size {
                 }
                 only => {
                     let drawn = |(link, sent): &Numbered| {
-                        sent.iter().filter(|(_, number)| chance::is_drawn(only, link, *number)).count() as u64
+                        sent.iter().filter(|(_, number)| randomness::is_drawn(only, link, *number)).count() as u64
                     };
                     run.numbers.links().iter().map(drawn).sum()
                 }
@@ -126,9 +126,11 @@ const SEEDS: u64 = 60;
 const TURNS: usize = 100;
 /// So many candidates at most are tried together.
 const BATCH: usize = 64;
+/// The number of further simulations in which the shrunk case must violate the property.
+const CONFIRMATIONS: usize = 3;
 
 /// Makes a case, which was drawn from the scenario `hunted`, smaller for at most `time`, on so many
-/// threads. `None`: the case doesn't violate the property.
+/// threads. Returns `None` if the case does not violate the property, or the result does not do so reliably.
 pub fn shrink(
     hunted: &Scenario,
     case: &Case,
@@ -154,9 +156,9 @@ pub fn shrink(
     };
     shrinker.rough_pass();
     shrinker.operations();
-    if shrinker.best.schedule.len() > shake::FAULTS {
+    if shrinker.best.schedule.len() > perturb::FAULTS {
         // Where many faults only happen to be needed, a small run is found sooner than this one is made small.
-        shrinker.look_again(case, again::IN_VAIN, began + time / 4);
+        shrinker.look_again(case, restart::IN_VAIN, began + time / 4);
     }
     // What is long gets all the time there is, by turns.
     for _ in 0..TURNS {
@@ -167,13 +169,21 @@ pub fn shrink(
         }
         shrinker.look_again(case, 2, began + time);
     }
-    shrinker.look_again(case, again::IN_VAIN, began + time);
+    shrinker.look_again(case, restart::IN_VAIN, began + time);
     let complete = !shrinker.over();
     shrinker.forget_hosts();
     let run = shrinker.crew.simulate(&shrinker.best);
     shrinker.forget_numbers(&run);
     let Shrinker { best, crew, .. } = shrinker;
     let violation = crew.violation(&run)?;
+    // With a nondeterministic target, the violation above may have been luck.
+    let repeats = |_| {
+        let rerun = crew.simulate(&best);
+        rerun.trace_hash == run.trace_hash || crew.violation(&rerun).is_some()
+    };
+    if !(0..CONFIRMATIONS).all(repeats) {
+        return None;
+    }
     let after = Size::of(&best, &run);
     Some(Shrunk { case: best, violation, run, before, after, tried: crew.tried(), complete, took: began.elapsed() })
 }

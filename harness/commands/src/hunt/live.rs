@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use duress_engine::{Failure, signals};
 use duress_hunt::{Progress, statistics};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::exit::{Failure, UNKNOWN};
-use crate::{out, signals};
+use crate::frontend::exit_interrupted;
 
 /// The first Ctrl-C ends a hunt, and what it found is reported all the same; the second one ends the
 /// program, and nothing is known. No signal is missed from here on.
@@ -16,8 +17,7 @@ pub(crate) fn stop_on_signal(progress: Arc<Progress>) -> Result<(), Failure> {
     signals::watch(move |count| {
         progress.stop.store(true, Ordering::Relaxed);
         if count > 1 {
-            out::failure(&Failure::Interrupted("the hunt was ended at once: what it found is not kept".into()));
-            std::process::exit(UNKNOWN.into());
+            exit_interrupted("the hunt was ended at once: what it found is not kept".into());
         }
     })
 }
@@ -33,8 +33,31 @@ pub(crate) fn show_one_panic() {
     }));
 }
 
+/// The progress line. Dropping it clears the line.
+pub(super) struct Spinner {
+    stop: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Spinner {
+    pub(super) fn start(progress: Arc<Progress>) -> Spinner {
+        let stop = Arc::new(AtomicBool::new(false));
+        let stopped = stop.clone();
+        Spinner { stop, thread: Some(std::thread::spawn(move || show(&progress, &stopped))) }
+    }
+}
+
+impl Drop for Spinner {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
 /// Draws the line until the hunt is over.
-pub(super) fn show(progress: &Progress, over: &AtomicBool) {
+fn show(progress: &Progress, over: &AtomicBool) {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
     let began = Instant::now();

@@ -9,9 +9,9 @@ use duress_scenario::Heal;
 use duress_sim::{Chance, Clocks, Crash, Disk, Latency, Network, Timed};
 use smol_str::SmolStr;
 
-use super::{Shrinker, concrete, parts};
+use super::{Shrinker, concrete, dimensions};
 use crate::Case;
-use crate::story::is_probe;
+use crate::counterexample::is_probe;
 
 impl Shrinker<'_> {
     /// Leaves out and simplifies until nothing helps any more, or time is over.
@@ -55,7 +55,7 @@ impl Shrinker<'_> {
         self.minimise(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
         // Faults that only tell others when to begin can go as soon as those have times.
         let run = self.crew.simulate(&self.best);
-        let untied = parts::untied(&self.best.schedule, &run.events, parts::waits_for_faults);
+        let untied = dimensions::untied(&self.best.schedule, &run.events, dimensions::waits_for_faults);
         self.crew.recycle(run);
         if self.attempt(|case| case.schedule = untied) {
             let (all, base) = (self.best.schedule.clone(), self.best.clone());
@@ -138,7 +138,7 @@ impl Shrinker<'_> {
         let last = (0..slots).rev().find(|slot| !silent(&self.best, slot)).unwrap_or(0);
         let count = (last + 1) as u16;
         self.attempt(|case| {
-            parts::set_concurrency(&mut case.scenario.workload, count);
+            dimensions::set_concurrency(&mut case.scenario.workload, count);
             case.operations.limits.retain(|slot, _| *slot < usize::from(count));
             case.operations.skipped.retain(|(slot, _)| *slot < usize::from(count));
             case.operations.gaps.retain(|(slot, _), _| *slot < usize::from(count));
@@ -148,7 +148,7 @@ impl Shrinker<'_> {
             let mut candidate = base.clone();
             candidate.scenario.clients = clients;
             let hosts = candidate.scenario.host_names();
-            candidate.schedule.retain_mut(|timed| parts::keep_hosts(timed, |host| hosts.contains(host)));
+            candidate.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| hosts.contains(host)));
             candidate
         }));
         let base = self.best.clone();
@@ -174,7 +174,7 @@ impl Shrinker<'_> {
                 self.best.scenario.node_names().into_iter().filter(|name| !kept.contains(name)).collect();
             let fewer = self.attempt_with_seeds(|case| {
                 case.scenario.target = target.clone();
-                case.schedule.retain_mut(|timed| parts::keep_hosts(timed, |host| !gone.contains(host)));
+                case.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| !gone.contains(host)));
             });
             if fewer || self.over() {
                 break;
@@ -225,7 +225,7 @@ impl Shrinker<'_> {
         let mut at = 0;
         while at < self.best.schedule.len() {
             let joined = (at + 1..self.best.schedule.len()).any(|other| {
-                let Some(one) = parts::joined(&self.best.schedule[at], &self.best.schedule[other]) else {
+                let Some(one) = dimensions::joined(&self.best.schedule[at], &self.best.schedule[other]) else {
                     return false;
                 };
                 self.attempt(|case| {

@@ -1,0 +1,177 @@
+//! The harness inside its sandbox: carries out the run of a run directory.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use clap::Args;
+use duress_core::history::Phase;
+use duress_engine::real::{Controller, How, online_checker};
+use duress_engine::signals::Signals;
+use duress_engine::{Failure, RunDir};
+use duress_run::{Progress, Wish};
+use indicatif::{ProgressBar, ProgressStyle};
+use tokio::sync::mpsc;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::frontend::engine;
+use crate::keep::listen::{self, Listener};
+
+// For the harness inside its sandbox.
+#[derive(Debug, Args)]
+pub(crate) struct InsideArgs {
+    /// The run directory, with its scenario.yaml
+    #[arg(long)]
+    pub(crate) run: PathBuf,
+    /// The back end that has started this
+    #[arg(long)]
+    pub(crate) world: String,
+    /// Show nothing while it goes on
+    #[arg(long)]
+    pub(crate) quiet: bool,
+    /// End the main phase when a violation shows
+    #[arg(long)]
+    pub(crate) stop_on_violation: bool,
+    /// Capture every frame
+    #[arg(long)]
+    pub(crate) pcap: bool,
+    /// Listen on this socket to whoever keeps the cluster
+    #[arg(long)]
+    pub(crate) hand: Option<PathBuf>,
+}
+
+pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
+    let backend = engine()
+        .backend(&args.world)
+        .ok_or_else(|| Failure::Usage(format!("there is no back end named {:?}", args.world)))?;
+    backend.prepare().map_err(|e| Failure::Infrastructure(e.to_string()))?;
+    let directory = RunDir::open(&args.run)
+        .map_err(|e| Failure::infrastructure(&format!("can't open {}", args.run.display()), e))?;
+    log_to(&directory)?;
+    let how = How { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..How::QUIET };
+    let mut controller = Controller::new(engine(), &directory, how)?;
+    let progress = Progress::default();
+    // Whoever keeps a cluster has not said for how long.
+    let time = args.hand.is_none().then_some(controller.scenario().time);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|e| Failure::infrastructure("can't start the runtime", e))?;
+    runtime.block_on(async {
+        let (stop, stopped) = tokio::sync::watch::channel(false);
+        let mut end = args.hand.as_ref().map(|socket| by_hand(socket, &directory, &mut controller)).transpose()?;
+        let listening = Signals::listen();
+        tokio::spawn(async move {
+            // A signal may have come before anybody listened.
+            if backend.interrupted() {
+                stop.send_replace(true);
+            }
+            let Ok(mut signals) = listening else { return };
+            loop {
+                signals.next().await;
+                // Whoever keeps a cluster ends it so; who says so twice means it.
+                if end.take().is_none_or(|end| end.try_send(Wish::End).is_err()) {
+                    stop.send_replace(true);
+                }
+            }
+        });
+        let shown =
+            (!args.quiet && std::io::stderr().is_terminal()).then(|| tokio::spawn(show(progress.clone(), time)));
+        let ended = controller.run(backend, progress, stopped).await;
+        if let Some(shown) = shown {
+            shown.abort();
+            // Leave the line it was writing on.
+            let _ = shown.await;
+        }
+        ended
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Has a run listen to whoever keeps it. What it gives back ends the main phase.
+fn by_hand(socket: &Path, directory: &RunDir, controller: &mut Controller) -> Result<mpsc::Sender<Wish>, Failure> {
+    let scenario = controller.scenario().clone();
+    let violated = Arc::new(AtomicBool::new(false));
+    let checker = online_checker::of(&scenario).map(|checker| listen::onlooker(checker, violated.clone()));
+    let to = controller.control_channel(checker);
+    let notes = directory.by_hand();
+    let failed = |e| Failure::infrastructure("nobody can reach this cluster", e);
+    std::fs::File::create(&notes).map_err(failed)?;
+    let socket = tokio::net::UnixListener::bind(socket).map_err(failed)?;
+    let listener = Listener { scenario, to: to.clone(), violated, notes };
+    tokio::spawn(listener.listen(socket));
+    Ok(to)
+}
+
+fn log_to(directory: &RunDir) -> Result<(), Failure> {
+    let file = std::fs::File::options().create(true).append(true).open(directory.log());
+    let file = file.map_err(|e| Failure::infrastructure("can't open duress.log", e))?;
+    // `DURESS_LOG=debug`, or `duress_run=trace,info`.
+    let asked = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
+    let shown = asked.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(file)).with_ansi(false);
+    tracing_subscriber::registry().with(lines).with(shown).init();
+    Ok(())
+}
+
+/// Shows a run on a terminal: one line that lives, and a line for every fault that comes or goes.
+async fn show(progress: Progress, time: Option<Duration>) {
+    let bar = ProgressBar::new_spinner();
+    bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    let guard = ClearOnDrop(bar.clone());
+    let mut began = None;
+    let mut faults: Vec<String> = Vec::new();
+    let mut last = (tokio::time::Instant::now(), 0);
+    let mut rate = 0.0;
+    loop {
+        let seen = progress.snapshot();
+        if seen.phase == Some(Phase::Main) && began.is_none() {
+            began = Some(tokio::time::Instant::now());
+        }
+        let elapsed = began.map_or(Duration::ZERO, |began| began.elapsed());
+        for gone in faults.iter().filter(|fault| !seen.faults.contains(fault)) {
+            bar.println(format!("{:>6.1}s  healed  {gone}", elapsed.as_secs_f64()));
+        }
+        for new in seen.faults.iter().filter(|fault| !faults.contains(fault)) {
+            bar.println(format!("{:>6.1}s  FAULT   {new}", elapsed.as_secs_f64()));
+        }
+        faults = seen.faults;
+        let total = seen.ok + seen.fail + seen.info;
+        if last.0.elapsed() >= Duration::from_millis(500) {
+            rate = (total - last.1) as f64 / last.0.elapsed().as_secs_f64();
+            last = (tokio::time::Instant::now(), total);
+        }
+        let phase = match seen.phase {
+            None => "deploying".to_string(),
+            Some(Phase::Main) => match time {
+                Some(time) => format!("{:.1}s of {}s", elapsed.as_secs_f64(), time.as_secs_f64()),
+                None => format!("up for {:.0}s", elapsed.as_secs_f64()),
+            },
+            Some(Phase::Recovery) => "healed; waiting for every node to answer".into(),
+            Some(Phase::Final) => "final reads".into(),
+            Some(Phase::End) => "stopping".into(),
+        };
+        let in_force = if faults.is_empty() { "no fault".to_string() } else { faults.join("; ") };
+        bar.set_message(format!(
+            "{phase} | {} ok, {} failed, {} unknown, {rate:.0}/s | {in_force}",
+            seen.ok, seen.fail, seen.info
+        ));
+        bar.tick();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let _ = &guard;
+    }
+}
+
+/// Takes the living line away when the showing ends, however it ends.
+struct ClearOnDrop(ProgressBar);
+
+impl Drop for ClearOnDrop {
+    fn drop(&mut self) {
+        self.0.finish_and_clear();
+    }
+}

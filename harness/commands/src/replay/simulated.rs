@@ -1,0 +1,67 @@
+//! Prints the replay of a repro in the simulator.
+
+use std::process::ExitCode;
+
+use duress_engine::replay::{self, ReplayOptions, Search, Source};
+use duress_engine::scenario::duration;
+use duress_engine::{Failure, exit};
+use duress_hunt::{Repro, Step, trace};
+use serde_json::{Value, json};
+
+use super::ReplayArgs;
+use crate::frontend::engine;
+use crate::out;
+
+/// The most steps that the sequence chart of `--trace` shows.
+const MAX_CHARTED: usize = 2_000;
+
+pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    args.require_stored_times()?;
+    let search = args.search.as_ref().map_or(Ok(ReplayOptions::default().search), |text| duration("--search", text))?;
+    let options = ReplayOptions { times: args.times, trace: args.trace, search, out: Some(args.out.clone()) };
+    let report = replay::replay(engine(), repro, source, &options)?;
+    if args.trace {
+        show_trace(repro, &report.trace);
+    }
+    if args.json {
+        let result = json!({
+            "verdict": report.verdict,
+            "property": repro.property.name(),
+            "summary": report.summary,
+            "explanation": report.explanation,
+            "story": report.counterexample,
+            "times": args.times,
+            "same_run": report.same_run,
+            "why_another": report.difference,
+            "trace_hash": format!("{:016x}", report.trace_hash),
+            "written_by": repro.version,
+            "still_occurs": report.still_occurs,
+            "search": report.search.as_ref().map(search_json),
+        });
+        out::json("replay", Some(&repro.case.scenario), result);
+    } else {
+        println!("{report}");
+    }
+    Ok(exit::of(report.verdict))
+}
+
+fn search_json(search: &Search) -> Value {
+    json!({
+        "runs": search.nearby.runs,
+        "other": search.nearby.other,
+        "unknown": search.nearby.unknown,
+        "elapsed_s": search.elapsed.as_secs_f64(),
+        "seed": search.nearby.found.as_ref().map(|found| found.case.seed().0),
+        "repro": search.file.as_ref().map(|file| file.to_string_lossy()),
+    })
+}
+
+fn show_trace(repro: &Repro, steps: &[Step]) {
+    for step in steps {
+        println!("{}", trace::line(step));
+    }
+    println!("\n{}", trace::chart(&repro.case.scenario.node_names(), &steps[..steps.len().min(MAX_CHARTED)]));
+    if steps.len() > MAX_CHARTED {
+        println!("… {} more steps are in the log above", steps.len() - MAX_CHARTED);
+    }
+}

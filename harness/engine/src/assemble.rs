@@ -1,0 +1,190 @@
+//! Chooses the generator, client policy and checkers of a scenario. Simulated and real runs share these.
+
+use std::time::Duration;
+
+use duress_adapter::Kit;
+use duress_checkers::node_ends::NodeEnds;
+use duress_checkers::service_level::ServiceLevel;
+use duress_checkers::{Judge, Part, Run};
+use duress_core::history::{Op, Operation};
+use duress_core::seed::Seed;
+use duress_fault::Kind;
+use duress_scenario::{Faults, Limits, Scenario};
+use duress_target_api::client::Policy;
+use duress_workload_api::{Chosen, Generator, Size};
+
+use crate::{Engine, Failure};
+
+/// Whether a scenario can be simulated; somebody else's programs can't.
+pub fn can_be_simulated(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
+    if engine.target_of(scenario)?.machines().is_some() {
+        require_plugins(engine, scenario)?;
+        return require_supported(engine, scenario, &fault_kinds(scenario));
+    }
+    Err(Failure::Usage(format!(
+        "the nodes of an {} target are real programs, which the simulator can't run; use `duress run`, and other seeds \
+         (--seed) for other faults",
+        scenario.target.kind()
+    )))
+}
+
+/// Refuses a scenario that was parsed by another engine and names a workload or checker that this one lacks.
+fn require_plugins(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
+    let workload = scenario.workload.kind();
+    if engine.workload(workload).is_none() {
+        return Err(Failure::Usage(format!("the {workload} workload is not registered")));
+    }
+    match scenario.checkers.iter().flatten().find(|chosen| engine.checker(chosen.name(), &chosen.options).is_none()) {
+        Some(missing) => Err(Failure::Usage(format!("the {} checker is not registered", missing.name()))),
+        None => Ok(()),
+    }
+}
+
+/// The kinds of faults that a scenario can schedule.
+pub(crate) fn fault_kinds(scenario: &Scenario) -> Vec<Kind> {
+    match &scenario.faults {
+        Faults::None => Vec::new(),
+        Faults::Planned(plan) => plan.kinds.clone(),
+        Faults::Scripted(faults) => faults.iter().map(|timed| timed.fault.kind()).collect(),
+    }
+}
+
+/// Refuses faults that would have no effect on the scenario's target. The adversary looks ahead on a clone of a node.
+pub fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -> Result<(), Failure> {
+    let machines = engine.target_of(scenario)?.machines();
+    if kinds.contains(&Kind::Adversary) && machines.is_some_and(|machines| !machines.is_cloneable()) {
+        return Err(Failure::Usage(format!(
+            "the adversary fault clones nodes, and {} is registered with `without_model_checking`; remove that fault",
+            scenario.target.kind()
+        )));
+    }
+    Ok(())
+}
+
+/// How a client goes about its calls.
+pub(crate) fn policy(scenario: &Scenario) -> Policy {
+    Policy {
+        timeout: scenario.target.attempt_timeout().max(Duration::from_secs(2)),
+        attempt_timeout: scenario.target.attempt_timeout(),
+        max_attempts: 100,
+        backoff: Duration::from_millis(20),
+        exactly_once: scenario.target.facts().exactly_once,
+        roam: true,
+    }
+}
+
+/// The workload with what it is judged by.
+pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> Chosen {
+    // Scenarios are read with the plugs of this binary, and no others.
+    let workload = engine.workload(scenario.workload.kind()).expect("a workload of this binary");
+    Chosen { workload, options: scenario.workload.options.clone() }
+}
+
+/// The scenario's operations, every choice drawn from the run's seed.
+pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+    let size = Size {
+        nodes: scenario.target.facts().asked().into(),
+        concurrency: scenario.workload.concurrency().into(),
+        time: scenario.time,
+    };
+    workload(engine, scenario).generator(&size, seed)
+}
+
+/// The workloads whose operations can be asked for by hand.
+const BY_HAND: [&str; 2] = ["register", "lock"];
+
+/// What a kept cluster may be asked for, with the names of the operations: its workload, and beside it registers and
+/// locks. Operations are given to judges by their names, so no name is in two parts: a set's `read` is no register's.
+fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>)> {
+    let functions = |one: &Chosen| {
+        let mut functions = one.workload.functions(&one.options);
+        functions.extend(one.workload.holds().then_some("access"));
+        functions
+    };
+    let own = workload(engine, scenario);
+    let mut taken = functions(&own);
+    let mut others = Vec::new();
+    for usual in BY_HAND.into_iter().filter_map(|name| engine.workload(name)).map(|workload| Chosen::new(workload, &[]))
+    {
+        let names = functions(&usual);
+        if usual.workload.name() == own.workload.name() {
+            // What its mix leaves out can be asked for all the same.
+            taken.extend(names);
+        } else if !names.iter().any(|name| taken.contains(name)) {
+            others.push((usual, names));
+        }
+    }
+    std::iter::once((own, taken)).chain(others).collect()
+}
+
+/// Whether a kept cluster can be asked for this by hand; if it doesn't serve it, or the answer could not be judged, why not.
+pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
+    let (function, facts) = (op.f.name(), scenario.target.facts());
+    if !facts.open && !facts.serves(function) {
+        return Err(format!(
+            "{} does not serve `{function}`, only: {}",
+            scenario.target.kind(),
+            facts.functions.join(", ")
+        ));
+    }
+    let takes =
+        |(one, names): &(Chosen, Vec<&str>)| BY_HAND.contains(&one.workload.name()) && names.contains(&function);
+    if op.is_probe() || parts(engine, scenario).iter().any(takes) {
+        return Ok(());
+    }
+    Err(format!(
+        "this cluster is up for the workload {}, whose operations can't be told from a register's when they are judged; \
+         `load start` has it carried out, and `up --workload register` starts a cluster for registers",
+        scenario.workload.kind()
+    ))
+}
+
+/// What is judged of a cluster that was asked for this and that by hand: each of its [`parts`] that was asked for, by its
+/// own judges.
+fn by_hand(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Judge>> {
+    let mut judges: Vec<Box<dyn Judge>> = Vec::new();
+    for (one, functions) in parts(engine, scenario) {
+        let asked = |operation: &Operation| functions.contains(&operation.op.f.name()) && !operation.op.is_probe();
+        if run.operations.iter().any(asked) {
+            let of_these = one.judges_of(scenario.target.facts()).into_iter();
+            judges
+                .extend(of_these.map(|judge| Box::new(Part { judge, functions: functions.clone() }) as Box<dyn Judge>));
+        }
+    }
+    judges
+}
+
+/// What a run of this scenario is judged by; `hand` is the run of a cluster that was kept.
+pub fn checkers(engine: &Engine, scenario: &Scenario, hand: Option<&Run<'_>>) -> Vec<Box<dyn Judge>> {
+    let own = match &scenario.checkers {
+        None => match hand {
+            Some(run) => by_hand(engine, scenario, run),
+            None => workload(engine, scenario).judges_of(scenario.target.facts()),
+        },
+        // Scenarios are read with the judges of this binary, and no others.
+        Some(chosen) => chosen
+            .iter()
+            .map(|one| engine.checker(one.name(), &one.options).expect("a judge of this program"))
+            .collect(),
+    };
+    let mut checkers = duress_checkers::of_a_run(own, scenario.target.leads(), scenario.limits.min_ok);
+    let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;
+    if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {
+        checkers.push(Box::new(ServiceLevel { min_available, max_latency, max_messages }));
+    }
+    if scenario.target.kind() == "maelstrom" {
+        checkers.extend(duress_checkers::maelstrom::checkers(scenario.target.options()));
+    }
+    if engine.target_of(scenario).is_ok_and(runs_programs) {
+        checkers.push(Box::new(NodeEnds));
+    }
+    checkers
+}
+
+/// Whether a target's nodes are external programs.
+fn runs_programs(target: &dyn Kit) -> bool {
+    #[cfg(feature = "run")]
+    return target.programs().is_some();
+    #[cfg(not(feature = "run"))]
+    return target.machines().is_none();
+}

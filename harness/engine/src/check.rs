@@ -1,0 +1,145 @@
+//! From a run directory to a verdict: the same way for `duress run` and `duress check`.
+
+#[cfg(feature = "check")]
+mod recheck;
+
+use std::io::BufReader;
+
+use duress_checkers::{Budget, Judge, Results, Run, Settings, check_all};
+use duress_core::history::jsonl::{self, Stored};
+use duress_scenario::Scenario;
+
+#[cfg(feature = "check")]
+pub use self::recheck::{CheckedRun, check_run, find_run};
+use crate::{Engine, Failure, RunDir, assemble, node_logs};
+
+/// A judged run.
+pub struct Judged {
+    /// The verdict and the report of each checker.
+    pub results: Results,
+    /// Labelled measurements of a real run, such as its deployment time.
+    pub facts: Vec<(String, String)>,
+    /// What was judged.
+    pub stored: Stored,
+    /// Somebody ended the run before its time.
+    pub interrupted: bool,
+}
+
+impl Judged {
+    /// The run, as judges have it. That it makes sense was seen when it was judged.
+    pub fn run(&self) -> Option<Run<'_>> {
+        Run::new(&self.stored.events, self.stored.truncated).ok()
+    }
+}
+
+/// The time and memory that a scenario allows for checking.
+pub fn budget_of(scenario: &Scenario) -> Budget {
+    Budget { time: scenario.limits.check_time, memory_bytes: scenario.limits.check_memory_mb as usize * (1 << 20) }
+}
+
+/// Checks a run that has just ended, and stores the results in its directory.
+pub fn judge(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> Result<Judged, Failure> {
+    let judged = check(engine, directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
+    store(engine, directory, &judged.results);
+    Ok(judged)
+}
+
+/// Runs the scenario's checkers on a run's history and logs, and writes nothing. `accept` sees the checkers first and
+/// can refuse them.
+pub fn check(
+    engine: &Engine,
+    directory: &RunDir,
+    scenario: &Scenario,
+    settings: &Settings,
+    accept: impl FnOnce(&[Box<dyn Judge>]) -> Result<(), Failure>,
+) -> Result<Judged, Failure> {
+    let stored = history(directory)?;
+    let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
+    let checkers = assemble::checkers(engine, scenario, directory.by_hand().exists().then_some(&run));
+    accept(&checkers)?;
+    let mut reports = check_all(&run, &checkers, settings).reports;
+    // The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
+    reports.extend(node_logs::check(directory, scenario, &run, settings.budget.time));
+    drop(run);
+    Ok(Judged { results: Results::of(reports), facts: facts(directory), stored, interrupted: false })
+}
+
+/// Reads a run's history.
+pub fn history(directory: &RunDir) -> Result<Stored, Failure> {
+    let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e))?;
+    jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e))
+}
+
+fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
+    Failure::Infrastructure(format!("{}: {error}", directory.history().display()))
+}
+
+/// A run with the results that it stored, without checking it again. `None` if it has no readable results.
+pub fn recorded(directory: &RunDir) -> Result<Option<Judged>, Failure> {
+    let Some(results) = stored(directory) else { return Ok(None) };
+    Ok(Some(Judged { results, facts: facts(directory), stored: history(directory)?, interrupted: false }))
+}
+
+/// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
+pub fn store(engine: &Engine, directory: &RunDir, results: &Results) {
+    let text = serde_json::to_string_pretty(results).map_err(std::io::Error::from);
+    if let Err(e) = text.and_then(|text| std::fs::write(directory.results(), text + "\n")) {
+        engine.warn(&format!("duress: the results are not kept: {}: {e}", directory.results().display()));
+    }
+}
+
+/// The results that were stored with a run, if it has readable ones.
+pub fn stored(directory: &RunDir) -> Option<Results> {
+    let file = Some(directory.results()).filter(|file| file.is_file())?;
+    serde_json::from_slice(&std::fs::read(file).ok()?).ok()
+}
+
+/// What is known of the run besides its history; nothing, if the run was killed.
+#[cfg(feature = "run")]
+fn facts(directory: &RunDir) -> Vec<(String, String)> {
+    let Ok(text) = std::fs::read_to_string(directory.ended()) else { return Vec::new() };
+    let Ok(ended) = serde_json::from_str::<duress_run::Ended>(&text) else { return Vec::new() };
+    let seconds = |d: std::time::Duration| format!("{:.2} s", d.as_secs_f64());
+    let cores = |d: std::time::Duration| d.as_secs_f64() / ended.main.as_secs_f64().max(0.001);
+    let mut facts = vec![
+        ("deployed in".to_string(), seconds(ended.deployed)),
+        ("serving after".to_string(), seconds(ended.serving)),
+        (
+            "harness CPU".to_string(),
+            format!("{:.2} cores, and {:.2} for the clients", cores(ended.harness_cpu), cores(ended.clients_cpu)),
+        ),
+        (
+            "all nodes answered".to_string(),
+            match ended.recovery {
+                Some(recovery) => format!("{} after everything was healed", seconds(recovery)),
+                None if ended.interrupted => "not waited for: the run was interrupted".to_string(),
+                None if !ended.away.is_empty() => {
+                    format!("not within `recovery` without {}, though the others are a quorum", ended.away.join(", "))
+                }
+                None => "not within `recovery`, though everything was healed".to_string(),
+            },
+        ),
+    ];
+    if let Some((frames, missed)) = ended.captured {
+        let left_out = if missed > 0 { format!(", and {missed} left out") } else { String::new() };
+        facts.push(("frames captured".to_string(), format!("{frames}{left_out}")));
+    }
+    facts.extend(ended.mishaps.iter().map(|what| ("not asked for".to_string(), what.clone())));
+    if ended.interrupted {
+        facts.push(("interrupted after".to_string(), seconds(ended.main)));
+    }
+    if ended.history_full {
+        let why = format!("{}, because the history reached `limits.history_events`", seconds(ended.main));
+        facts.push(("stopped after".to_string(), why));
+    }
+    if ended.seen_enough {
+        facts.push(("stopped after".to_string(), format!("{}, because of a violation", seconds(ended.main))));
+    }
+    facts
+}
+
+/// Only real runs have measurements.
+#[cfg(not(feature = "run"))]
+fn facts(_directory: &RunDir) -> Vec<(String, String)> {
+    Vec::new()
+}

@@ -1,0 +1,45 @@
+//! Checks a stored run again, with the options of `duress check`.
+
+use std::path::Path;
+
+use duress_check::Location;
+use duress_checkers::Judge;
+use duress_scenario::Scenario;
+
+use super::{Judged, budget_of, check};
+use crate::{Engine, Failure, RunDir};
+
+/// A stored run and the results of checking it again.
+pub struct CheckedRun {
+    /// The run's directory.
+    pub directory: RunDir,
+    /// The stored scenario.
+    pub scenario: Scenario,
+    /// The history and the new results.
+    pub judged: Judged,
+}
+
+/// Checks a stored run with the checkers of its scenario, and writes nothing. Options that those checkers would ignore
+/// are refused.
+pub fn check_run(engine: &Engine, path: &Path, options: &duress_check::Options) -> Result<CheckedRun, Failure> {
+    let directory = open(path)?;
+    options.require_whole_run(&directory.history())?;
+    let scenario = crate::scenario::stored(engine, &directory)?;
+    let judged = check(engine, &directory, &scenario, &options.settings(budget_of(&scenario)), |checkers| {
+        let checkers: Vec<&dyn Judge> = checkers.iter().map(Box::as_ref).collect();
+        Ok(options.require_obeyed_by(&checkers)?)
+    })?;
+    Ok(CheckedRun { directory, scenario, judged })
+}
+
+/// The run that a path refers to, directly or through a `latest` link. `None` for a plain history.
+pub fn find_run(path: &Path) -> Result<Option<RunDir>, Failure> {
+    match duress_check::locate(path)? {
+        Location::Run(directory) => open(&directory).map(Some),
+        Location::File(_) => Ok(None),
+    }
+}
+
+fn open(path: &Path) -> Result<RunDir, Failure> {
+    RunDir::open(path).map_err(|e| Failure::Usage(format!("can't read {}: {e}", path.display())))
+}

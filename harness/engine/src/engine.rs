@@ -1,0 +1,121 @@
+//! The context that every operation takes as its first argument.
+
+use std::sync::Arc;
+
+use duress_adapter::Kit;
+use duress_checkers::Judge;
+use duress_core::plugin::{self, Opts};
+use duress_deploy_api::Backend;
+use duress_scenario::Scenario;
+use duress_workload_api::Workload;
+
+use crate::frontend::Silent;
+use crate::{Failure, Frontend, Registry};
+
+/// A set of plugins and a frontend. Cloning is cheap.
+#[derive(Clone)]
+pub struct Engine {
+    registry: Arc<Registry>,
+    definitions: Arc<Definitions>,
+    frontend: Arc<dyn Frontend>,
+}
+
+/// The names and options of the plugins, in the form that the scenario parser borrows.
+struct Definitions {
+    targets: Vec<&'static dyn plugin::Target>,
+    workloads: Vec<&'static dyn plugin::Workload>,
+    checkers: Vec<plugin::Judge>,
+}
+
+impl From<&[&'static dyn Kit]> for Engine {
+    /// An engine with these targets and the built-in workloads and checkers.
+    fn from(targets: &[&'static dyn Kit]) -> Engine {
+        Engine::new(Registry { targets: targets.to_vec(), ..Registry::standard() })
+    }
+}
+
+impl Engine {
+    /// An engine that discards warnings and handles no signals.
+    pub fn new(registry: Registry) -> Engine {
+        let define = |checker: &&dyn Judge| plugin::Judge { name: checker.name(), options: checker.options() };
+        let definitions = Definitions {
+            targets: registry.targets.iter().map(|adapter| adapter.target()).collect(),
+            workloads: registry.workloads.iter().map(|workload| *workload as &dyn plugin::Workload).collect(),
+            checkers: registry.checkers.iter().map(define).collect(),
+        };
+        Engine { registry: Arc::new(registry), definitions: Arc::new(definitions), frontend: Arc::new(Silent) }
+    }
+
+    /// Replaces the frontend.
+    #[must_use]
+    pub fn with_frontend(self, frontend: Arc<dyn Frontend>) -> Engine {
+        Engine { frontend, ..self }
+    }
+
+    pub(crate) fn frontend(&self) -> &dyn Frontend {
+        self.frontend.as_ref()
+    }
+
+    /// Passes a warning to the frontend.
+    pub fn warn(&self, message: &str) {
+        self.frontend.warn(message);
+    }
+
+    /// All targets. The first is the default.
+    pub fn targets(&self) -> impl Iterator<Item = &'static dyn Kit> {
+        self.registry.targets.iter().copied()
+    }
+
+    /// The target with this name.
+    pub fn target(&self, name: &str) -> Option<&'static dyn Kit> {
+        self.targets().find(|adapter| adapter.target().name() == name)
+    }
+
+    /// The target of a scenario.
+    pub fn target_of(&self, scenario: &Scenario) -> Result<&'static dyn Kit, Failure> {
+        let name = scenario.target.kind();
+        self.target(name).ok_or_else(|| Failure::Usage(format!("a {name} target can't be run by this program")))
+    }
+
+    /// All workloads.
+    pub fn workloads(&self) -> &[&'static dyn Workload] {
+        &self.registry.workloads
+    }
+
+    /// The workload with this name.
+    pub fn workload(&self, name: &str) -> Option<&'static dyn Workload> {
+        self.workloads().iter().copied().find(|workload| workload.name() == name)
+    }
+
+    /// All checkers.
+    pub fn checkers(&self) -> &[&'static dyn Judge] {
+        &self.registry.checkers
+    }
+
+    /// The checker with this name, configured with `options`.
+    pub(crate) fn checker(&self, name: &str, options: &Opts) -> Option<Box<dyn Judge>> {
+        let checker = self.checkers().iter().copied().find(|checker| checker.name() == name)?;
+        Some(checker.with(options).unwrap_or_else(|| Box::new(checker)))
+    }
+
+    /// All backends. The first is the default.
+    pub fn backends(&self) -> &[&'static dyn Backend] {
+        &self.registry.backends
+    }
+
+    /// The backend with this name.
+    pub fn backend(&self, name: &str) -> Option<&'static dyn Backend> {
+        self.backends().iter().copied().find(|backend| backend.name() == name)
+    }
+
+    /// The name of the default backend, or `local` if none is registered.
+    pub fn default_backend(&self) -> &'static str {
+        self.backends().first().map_or("local", |backend| backend.name())
+    }
+
+    /// The names and options of all targets, workloads and checkers, for parsing scenarios.
+    pub fn definitions(&self) -> plugin::Plugs<'_> {
+        let Definitions { targets, workloads, checkers } = self.definitions.as_ref();
+        plugin::Plugs { targets, workloads, judges: checkers }
+    }
+}

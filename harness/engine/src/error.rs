@@ -1,0 +1,61 @@
+//! The error type of every fallible operation.
+
+use std::process::ExitCode;
+
+use thiserror::Error;
+
+use crate::exit::{UNKNOWN, USAGE};
+
+/// Why a command could not do its work.
+#[derive(Debug, Error)]
+pub enum Failure {
+    /// The harness or the infrastructure failed: exit code 254.
+    #[error("{0}")]
+    Infrastructure(String),
+    /// The user asked for something that can't be: exit code 255.
+    #[error("{0}")]
+    Usage(String),
+    /// Somebody ended it before there was a verdict: exit code 2, as nothing is known.
+    #[error("{0}")]
+    Interrupted(String),
+}
+
+impl Failure {
+    /// The exit code of this error.
+    pub fn code(&self) -> ExitCode {
+        ExitCode::from(self.number())
+    }
+
+    /// The exit code as a number.
+    pub fn number(&self) -> u8 {
+        match self {
+            Failure::Infrastructure(_) => 254,
+            Failure::Usage(_) => USAGE,
+            Failure::Interrupted(_) => UNKNOWN,
+        }
+    }
+
+    /// Which kind it is, for programs.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Failure::Infrastructure(_) => "infrastructure",
+            Failure::Usage(_) => "usage",
+            Failure::Interrupted(_) => "interrupted",
+        }
+    }
+
+    /// An infrastructure failure in words: what was tried, and what the system said.
+    pub fn infrastructure(tried: &str, error: impl std::fmt::Display) -> Failure {
+        Failure::Infrastructure(format!("{tried}: {error}"))
+    }
+}
+
+#[cfg(feature = "check")]
+impl From<duress_check::Error> for Failure {
+    fn from(error: duress_check::Error) -> Failure {
+        match error {
+            duress_check::Error::Usage(message) => Failure::Usage(message),
+            other => Failure::Infrastructure(other.to_string()),
+        }
+    }
+}

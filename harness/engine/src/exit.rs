@@ -1,0 +1,20 @@
+//! Exit codes. They are the same as Jepsen's.
+
+use std::process::ExitCode;
+
+use duress_checkers::Verdict;
+
+/// The exit code of a command line that asks for what can't be.
+pub const USAGE: u8 = 255;
+
+/// The exit code where nothing is known.
+pub const UNKNOWN: u8 = 2;
+
+/// The exit code of a verdict.
+pub fn of(verdict: Verdict) -> ExitCode {
+    ExitCode::from(match verdict {
+        Verdict::Valid => 0,
+        Verdict::Invalid => 1,
+        Verdict::Unknown => UNKNOWN,
+    })
+}

@@ -1,0 +1,12 @@
+//! Searches many seeds of a scenario for violations, and shrinks the ones that it finds.
+
+mod driver;
+mod finding;
+mod options;
+mod report;
+mod seeds;
+
+pub use driver::{Hunt, HuntEvent, search};
+pub use finding::{Finding, keep};
+pub use options::HuntOptions;
+pub use report::HuntReport;

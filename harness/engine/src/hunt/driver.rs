@@ -1,0 +1,175 @@
+//! The phases of a hunt: regression seeds, search and shrinking.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use duress_hunt::{Hunted, Options, Progress, Property, Repro};
+use duress_scenario::Scenario;
+
+use super::seeds::{self, Store};
+use super::{Finding, HuntOptions, HuntReport};
+use crate::simulation::simulator;
+use crate::{Engine, Failure, RunDir, assemble, files, program};
+
+/// A progress notification of [`Hunt::run`].
+pub enum HuntEvent<'a> {
+    /// This regression seed, from this file, still fails.
+    RegressionFailed(u64, &'a Path),
+    /// This many regression seeds from this file pass.
+    RegressionsPassed(u64, &'a Path),
+    /// The search over new seeds begins.
+    SearchStarted,
+    /// The search over new seeds has ended.
+    SearchEnded,
+    /// A failing seed was added to this file.
+    RegressionAdded(&'a Path),
+    /// The totals are final, and shrinking begins.
+    Totals(&'a Hunted),
+    /// A violation has been shrunk. The number is the hunt's total of runs.
+    Found(&'a Finding, u64),
+}
+
+/// A validated hunt that is ready to run.
+pub struct Hunt<'a> {
+    engine: &'a Engine,
+    scenario: &'a Scenario,
+    options: Options,
+    shrink: Duration,
+    directory: Option<RunDir>,
+    regressions: Option<Store>,
+}
+
+impl<'a> Hunt<'a> {
+    /// Validates the hunt, and creates its directory if [`HuntOptions::out`] is set.
+    pub fn new(engine: &'a Engine, scenario: &'a Scenario, options: &HuntOptions) -> Result<Hunt<'a>, Failure> {
+        assemble::can_be_simulated(engine, scenario)?;
+        let resolved = options.resolve(scenario)?;
+        assemble::require_supported(engine, scenario, &Vec::from_iter(resolved.extras.kinds.iter().copied()))?;
+        if let Some(missing) = options.regressions.as_ref().filter(|folder| !folder.is_dir()) {
+            return Err(Failure::Usage(format!("the regression directory {} does not exist", missing.display())));
+        }
+        let create = |out| RunDir::with_scenario(engine, out, &format!("{}-hunt", scenario.name), scenario);
+        let directory = options.out.as_deref().map(create).transpose()?;
+        let regressions = options.regressions.as_deref().map(|folder| Store::open(folder, &scenario.name));
+        Ok(Hunt { engine, scenario, options: resolved, shrink: options.shrink, directory, regressions })
+    }
+
+    /// The options of the search, with all defaults filled in.
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// The directory of the hunt, if it stores files.
+    pub fn directory(&self) -> Option<&RunDir> {
+        self.directory.as_ref()
+    }
+
+    /// Runs the hunt. Another thread can watch or stop it through `progress`.
+    pub fn run(mut self, progress: &Progress, notify: &mut dyn FnMut(HuntEvent<'_>)) -> Result<HuntReport, Failure> {
+        let Hunt { engine, scenario, .. } = self;
+        let mut stats = self.run_regressions(progress, notify)?;
+        if !is_enough(&stats, &self.options) {
+            notify(HuntEvent::SearchStarted);
+            let searched = run_seeds(engine, scenario, &self.options, progress);
+            notify(HuntEvent::SearchEnded);
+            stats.add(searched?);
+        }
+        warn_of_nondeterminism(engine, &stats);
+        self.add_regressions(&stats, notify);
+        if let Some((seed, words)) = &stats.broken {
+            let words =
+                format!("the simulator failed in the run with seed {seed}, which is a fault of Duress: {words}");
+            return Err(Failure::Infrastructure(words));
+        }
+        notify(HuntEvent::Totals(&stats));
+        let mut findings = Vec::new();
+        for found in stats.findings.values() {
+            let mut finding = Finding::new(engine, scenario, &self.options, found, self.shrink);
+            if let Some(directory) = &self.directory {
+                finding.store(directory)?;
+            }
+            notify(HuntEvent::Found(&finding, stats.runs));
+            findings.push(finding);
+        }
+        let undecided = stats.first_unknown.zip(self.directory.as_ref());
+        let undecided = undecided.map(|(seed, directory)| self.store_undecided(seed, directory)).transpose()?;
+        Ok(HuntReport {
+            verdict: stats.verdict(),
+            findings,
+            coverage: duress_hunt::coverage::with_zeros(&stats.coverage, scenario, &self.options.extras.kinds),
+            stats,
+            directory: self.directory.map(|directory| directory.path().to_owned()),
+            undecided,
+        })
+    }
+
+    /// Runs the seeds that failed in earlier hunts. Seeds that pass now are left out of the totals.
+    fn run_regressions(&self, progress: &Progress, notify: &mut dyn FnMut(HuntEvent<'_>)) -> Result<Hunted, Failure> {
+        let (mut passed, mut total) = (0, Hunted::default());
+        let Some(store) = &self.regressions else { return Ok(total) };
+        for seed in store.seeds() {
+            let stats = run_seeds(self.engine, self.scenario, &seeds::only(seed, &self.options), progress)?;
+            if stats.clean() > 0 {
+                passed += 1;
+                total.nondeterminism = total.nondeterminism.or(stats.nondeterminism);
+                continue;
+            }
+            if !stats.findings.is_empty() {
+                notify(HuntEvent::RegressionFailed(seed, store.file()));
+            }
+            total.add(stats);
+            if total.interrupted || is_enough(&total, &self.options) {
+                break;
+            }
+        }
+        if passed > 0 {
+            notify(HuntEvent::RegressionsPassed(passed, store.file()));
+        }
+        Ok(total)
+    }
+
+    fn add_regressions(&mut self, stats: &Hunted, notify: &mut dyn FnMut(HuntEvent<'_>)) {
+        let Some(store) = &mut self.regressions else { return };
+        let failing: Vec<_> = stats.findings.iter().map(|(property, found)| (found.seed, property)).collect();
+        match store.add(&failing) {
+            Ok(true) => notify(HuntEvent::RegressionAdded(store.file())),
+            Ok(false) => {}
+            Err(error) => self.engine.warn(&format!("the seed is not kept: {}: {error}", store.file().display())),
+        }
+    }
+
+    /// Stores a run without a verdict for inspection. It is no finding, so its file is not named `*.repro.yaml`.
+    fn store_undecided(&self, seed: u64, directory: &RunDir) -> Result<PathBuf, Failure> {
+        let case = duress_hunt::case(self.scenario, &self.options, seed);
+        let repro = Repro {
+            version: program::version(),
+            property: Property::named("undecided"),
+            summary: format!("The run with seed {seed} says nothing."),
+            trace_hash: simulator(self.engine).simulate(&case).trace_hash,
+            case,
+        };
+        let path = directory.path().join("undecided.yaml");
+        files::write(&path, repro.to_yaml().as_bytes()).map(|()| path)
+    }
+}
+
+/// Runs only the search phase of a hunt, and warns if the target is not deterministic.
+pub fn search(engine: &Engine, scenario: &Scenario, options: &Options, progress: &Progress) -> Result<Hunted, Failure> {
+    run_seeds(engine, scenario, options, progress).inspect(|stats| warn_of_nondeterminism(engine, stats))
+}
+
+fn run_seeds(engine: &Engine, scenario: &Scenario, options: &Options, progress: &Progress) -> Result<Hunted, Failure> {
+    duress_hunt::hunt(scenario, options, &|| simulator(engine), progress)
+        .map_err(|e| Failure::infrastructure("can't start the threads", e))
+}
+
+fn warn_of_nondeterminism(engine: &Engine, stats: &Hunted) {
+    if let Some(divergence) = &stats.nondeterminism {
+        engine.warn(&format!("warning: {divergence}"));
+    }
+}
+
+/// Whether a hunt is over with this.
+fn is_enough(hunted: &Hunted, how: &Options) -> bool {
+    hunted.broken.is_some() || (!hunted.findings.is_empty() && !how.keep_going)
+}

@@ -1,0 +1,284 @@
+//! A violation that a hunt has found: shrinking, storage and description.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use duress_checkers::{Class, Report, Run};
+use duress_core::history::Event;
+use duress_hunt::{Found, Options, Property, Repro, Shrunk, Size, counterexample, statistics};
+use duress_scenario::Scenario;
+use duress_sim::Chance;
+use serde_json::json;
+
+use crate::simulation::{simulator, write_history};
+use crate::{Engine, Failure, RunDir, files, program};
+
+const NOT_SHRUNK: &str =
+    "The violation did not occur again with the same seed, so this is the original run, not shrunk.";
+
+/// A violated property, with the smallest run that is known to violate it.
+pub struct Finding {
+    /// The violated property.
+    pub property: Property,
+    /// The number of runs that violated it.
+    pub count: u64,
+    /// The lowest seed among those runs.
+    pub seed: u64,
+    /// Whether the violation occurred again when it was simulated again. If not, the target is nondeterministic, and
+    /// `shrunk` holds the original run. The recorded history is a counterexample in both cases.
+    pub repeatable: bool,
+    /// The inputs, history and violation of the run.
+    pub shrunk: Shrunk,
+    /// The repro file, if the hunt stores files.
+    pub path: Option<PathBuf>,
+    /// The history file. Only a finding that is not repeatable has one, because its repro cannot recreate the history.
+    pub history_path: Option<PathBuf>,
+    /// The target's options that differ from the scenario's.
+    options: Vec<String>,
+}
+
+/// Shrinks the earliest run that violated a property, for at most `time`, and stores it in `directory`.
+pub fn keep(
+    engine: &Engine,
+    scenario: &Scenario,
+    options: &Options,
+    property: &Property,
+    found: &Found,
+    time: Duration,
+    directory: &RunDir,
+) -> Result<Finding, Failure> {
+    debug_assert_eq!(*property, found.violation.property);
+    let mut finding = Finding::new(engine, scenario, options, found, time);
+    finding.store(directory).map(|()| finding)
+}
+
+impl Finding {
+    pub(super) fn new(
+        engine: &Engine,
+        scenario: &Scenario,
+        options: &Options,
+        found: &Found,
+        time: Duration,
+    ) -> Finding {
+        let property = found.violation.property.clone();
+        let case = duress_hunt::case(scenario, options, found.seed);
+        let shrunk = duress_hunt::shrink(scenario, &case, &property, &|| simulator(engine), options.jobs, time);
+        let repeatable = shrunk.is_some();
+        let shrunk = shrunk.unwrap_or_else(|| unshrunk(case, found));
+        let (target, asked) = (&shrunk.case.scenario.target, &scenario.target);
+        let option = |name| {
+            let [drawn, asked] =
+                [target, asked].map(|target| duress_core::plugin::docs::typed(target.options().get(name)));
+            format!("target.{name}={drawn} (the scenario has {asked})")
+        };
+        let options = target.unlike(asked).into_iter().map(option).collect();
+        Finding {
+            property,
+            count: found.count,
+            seed: found.seed,
+            repeatable,
+            shrunk,
+            path: None,
+            history_path: None,
+            options,
+        }
+    }
+
+    pub(super) fn store(&mut self, directory: &RunDir) -> Result<(), Failure> {
+        let file = |extension| directory.path().join(format!("{}.{extension}", self.property));
+        let (repro, history) = (file("repro.yaml"), file("history.jsonl"));
+        if !self.repeatable {
+            write_history(&history, self.history())?;
+            self.history_path = Some(history);
+        }
+        files::write(&repro, self.repro().to_yaml().as_bytes())?;
+        self.path = Some(repro);
+        Ok(())
+    }
+
+    /// The violation in one sentence.
+    pub fn summary(&self) -> String {
+        self.shrunk.violation.summary.clone()
+    }
+
+    /// The complete history of the run.
+    pub fn history(&self) -> &[Event] {
+        &self.shrunk.run.events
+    }
+
+    /// The counterexample: the events that lead to the violation, one per line.
+    pub fn story(&self) -> Vec<String> {
+        counterexample::story(self.history(), &self.shrunk.violation.core)
+    }
+
+    /// The inputs of the run, for replaying it. [`Repro::to_yaml`] gives the text of a repro file.
+    pub fn repro(&self) -> Repro {
+        Repro {
+            version: program::version(),
+            property: self.property.clone(),
+            summary: self.summary(),
+            trace_hash: self.shrunk.run.trace_hash,
+            case: self.shrunk.case.clone(),
+        }
+    }
+
+    /// The shell command that replays the repro file. Empty if there is no file.
+    pub fn replay(&self, engine: &Engine) -> String {
+        self.path.as_ref().map(|path| engine.frontend().command_line("replay", path)).unwrap_or_default()
+    }
+
+    /// Whether the violation is one of safety or of availability.
+    pub fn class(&self) -> Class {
+        match self.property {
+            Property::Unavailable => Class::Unavailable,
+            Property::Checker(_) | Property::Convergence | Property::Panic => Class::Bug,
+        }
+    }
+
+    /// Sentences about the frequency and the shrinking, for HTML reports. `runs` is the hunt's total.
+    pub fn remarks(&self, runs: u64) -> Vec<String> {
+        let shrunk = &self.shrunk;
+        let mut remarks = vec![
+            format!("In {} of {} runs, first with seed {}.", self.count, statistics::grouped(runs), self.seed),
+            match self.repeatable {
+                false => NOT_SHRUNK.to_owned(),
+                true => format!("Made smaller from {} to {}.", size(&shrunk.before), size(&shrunk.after)),
+            },
+        ];
+        remarks.extend((!self.options.is_empty()).then(|| format!("With {}.", self.options.join(", "))));
+        remarks
+    }
+
+    /// The finding as plain text, without a final newline. `runs` is the hunt's total.
+    pub fn describe(&self, runs: u64) -> String {
+        let Shrunk { case, violation, before, after, tried, complete, took, .. } = &self.shrunk;
+        let mut lines = vec![
+            format!("FOUND {}: {}", self.property, violation.summary),
+            format!("in {} of {} runs, first with seed {}", self.count, statistics::grouped(runs), self.seed),
+        ];
+        if self.repeatable {
+            let end = if *complete { "" } else { ", and time was over: it may get smaller with a longer --shrink" };
+            lines.push(format!("shrunk from {}", size(before)));
+            lines.push(format!("       to   {}", size(after)));
+            lines.push(format!("in {:.1} s and {} tries{end}", took.as_secs_f64(), statistics::grouped(*tried)));
+        } else {
+            lines.push(NOT_SHRUNK.to_owned());
+        }
+        if !self.options.is_empty() {
+            lines.push(format!("with {}", self.options.join(", ")));
+        }
+        if let Chance::Only(links) = &case.chance
+            && !links.is_empty()
+        {
+            lines.push(format!("left to chance: {}", chance(links)));
+        }
+        lines.extend(self.story());
+        lines.extend(violation.explanation.iter().cloned());
+        lines.extend(self.history_path.as_ref().map(|path| format!("history: {}", path.display())));
+        lines.join("\n  ")
+    }
+
+    /// The finding as a judge's report on its run.
+    pub fn report(&self, run: Option<&Run<'_>>) -> Report {
+        let violation = &self.shrunk.violation;
+        let mut report = Report::invalid(self.property.name(), violation.summary.clone());
+        report.class = Some(self.class());
+        report.explanation = violation.explanation.clone();
+        // Only of the run that is shown.
+        if let Some(run) = run.filter(|run| std::ptr::eq(run.events, &self.shrunk.run.events[..])) {
+            let place = |invoked: &usize| run.spans.iter().position(|span| span.invoked == *invoked);
+            report.core = violation.core.iter().filter_map(place).collect();
+        }
+        report
+    }
+
+    /// The finding as it appears in JSON output.
+    pub fn results(&self) -> serde_json::Value {
+        let Shrunk { violation, run, before, after, tried, complete, took, .. } = &self.shrunk;
+        let size = |size: &Size| {
+            json!({
+                "faults": size.faults,
+                "nodes": size.nodes,
+                "clients": size.clients,
+                "keys": size.keys,
+                "operations": size.operations,
+                "messages_left_to_chance": size.chance,
+            })
+        };
+        json!({
+            "property": self.property.name(),
+            "class": self.class(),
+            "summary": violation.summary,
+            "explanation": violation.explanation,
+            "story": self.story(),
+            "runs": self.count,
+            "seed": self.seed,
+            "faults": after.faults,
+            "nodes": after.nodes,
+            "operations": after.operations,
+            "options": self.options,
+            "before": size(before),
+            "after": size(after),
+            "tried": tried,
+            "shrunk_completely": complete,
+            "shrunk_in_s": took.as_secs_f64(),
+            "trace_hash": format!("{:016x}", run.trace_hash),
+            "repro": self.path.as_ref().map(|path| path.to_string_lossy()),
+            "repeatable": self.repeatable,
+            "history": self.history_path.as_ref().map(|path| path.to_string_lossy()),
+        })
+    }
+}
+
+impl fmt::Debug for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Finding")
+            .field("seed", &self.seed)
+            .field("repeatable", &self.repeatable)
+            .field("violation", &self.shrunk.violation)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The run of a violation that did not repeat, exactly as the search recorded it.
+fn unshrunk(case: duress_hunt::Case, found: &Found) -> Shrunk {
+    let (run, mut violation) = (found.run.clone(), found.violation.clone());
+    // Every report format shows the summary.
+    violation.summary.push_str(" (not repeatable)");
+    let size = Size::of(&case, &run);
+    Shrunk { case, violation, run, before: size, after: size, tried: 0, complete: false, took: Duration::ZERO }
+}
+
+/// A case's size in words.
+fn size(size: &Size) -> String {
+    let count = |number: u64, what: &str| {
+        let s = if number == 1 { "" } else { "s" };
+        format!("{} {what}{s}", statistics::grouped(number))
+    };
+    format!(
+        "{}, {}, {}, {}, {}, {} left to chance",
+        count(size.faults as u64, "fault"),
+        count(u64::from(size.nodes), "node"),
+        count(u64::from(size.clients), "client host"),
+        count(u64::from(size.keys), "key"),
+        count(size.operations as u64, "operation"),
+        count(size.chance, "message"),
+    )
+}
+
+/// `n1 -> n2: 4, 7-9`.
+fn chance(
+    links: &BTreeMap<(duress_core::history::Host, duress_core::history::Host), Vec<std::ops::RangeInclusive<u64>>>,
+) -> String {
+    let range = |range: &std::ops::RangeInclusive<u64>| match range.start() == range.end() {
+        true => range.start().to_string(),
+        false => format!("{}-{}", range.start(), range.end()),
+    };
+    let link = |((from, to), ranges): (&(_, _), &Vec<_>)| {
+        let ranges: Vec<String> = ranges.iter().map(range).collect();
+        format!("{from} -> {to}: {}", ranges.join(", "))
+    };
+    links.iter().map(link).collect::<Vec<_>>().join("; ")
+}

@@ -1,0 +1,85 @@
+//! Seeds that have found something, kept in the user's repository: `duress-seeds/<scenario>.txt`.
+//!
+//! A hunt tries them first: until they are fixed they fail at once, and from then on they are regressions. The
+//! files are made for merging: a line for each seed, in order, nothing else ever changes.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use duress_hunt::{Options, Property};
+
+use crate::files;
+
+/// No more seeds of a file are tried.
+const MOST: usize = 10_000;
+
+const HEAD: &str = "# Seeds that have found something: `duress hunt` tries them first. A line each: seed, what was violated, version.\n";
+
+/// The seeds of one scenario.
+pub(super) struct Store {
+    file: PathBuf,
+    /// Seeds, and the rest of their lines.
+    known: BTreeMap<u64, String>,
+}
+
+impl Store {
+    /// Reads the seeds of a scenario. A missing file counts as empty.
+    pub(super) fn open(folder: &Path, scenario: &str) -> Store {
+        let file = folder.join(format!("{scenario}.txt"));
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        let line = |line: &str| {
+            let (seed, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
+            Some((seed.parse().ok()?, rest.trim().to_owned()))
+        };
+        // What a merge has left is passed over: markers are no seeds.
+        Store { file, known: text.lines().filter_map(line).take(MOST).collect() }
+    }
+
+    /// The seeds.
+    pub(super) fn seeds(&self) -> impl Iterator<Item = u64> + '_ {
+        self.known.keys().copied()
+    }
+
+    /// Where they are kept.
+    pub(super) fn file(&self) -> &Path {
+        &self.file
+    }
+
+    /// Adds what a hunt has found, and says whether anything is new.
+    pub(super) fn add(&mut self, failing: &[(u64, &Property)]) -> std::io::Result<bool> {
+        let before = self.known.len();
+        for (seed, property) in failing {
+            let rest = || format!("{property} {}", env!("CARGO_PKG_VERSION"));
+            self.known.entry(*seed).or_insert_with(rest);
+        }
+        if self.known.len() == before {
+            return Ok(false);
+        }
+        let lines: String = self.known.iter().map(|(seed, rest)| format!("{seed} {rest}\n")).collect();
+        files::replace(&self.file, format!("{HEAD}{lines}").as_bytes()).map(|()| true)
+    }
+}
+
+/// How to try one seed.
+pub(super) fn only(seed: u64, how: &Options) -> Options {
+    Options { runs: Some(1), jobs: 1, base: seed, ..how.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_kept_in_order_and_each_once() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("atc.txt"), "<<<<<<< ours\n17 linearizable 0.1.0\n=======\n3 panic 0.1.0\n")
+            .unwrap();
+        let mut store = Store::open(folder.path(), "atc");
+        assert_eq!(store.seeds().collect::<Vec<_>>(), [3, 17]);
+        let failing = [(5, &Property::Panic)];
+        assert!(store.add(&failing).unwrap() && !store.add(&failing).unwrap());
+        let text = std::fs::read_to_string(store.file()).unwrap();
+        let seeds: Vec<&str> = text.lines().skip(1).map(|line| line.split(' ').next().unwrap()).collect();
+        assert_eq!(seeds, ["3", "5", "17"]);
+    }
+}

@@ -1,0 +1,119 @@
+//! Builds the model of a scenario's target and workload, and searches it.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use duress_checkers::Verdict;
+use duress_hunt::statistics::grouped;
+use duress_model_check::{Bounds, Nodes, Progress, Search, Small};
+use duress_scenario::Scenario;
+
+use super::report::verdict;
+use super::{ModelCheckOptions, ModelCheckReport};
+use crate::{Engine, Failure};
+
+/// A validated model check that is ready to run.
+pub struct ModelCheck {
+    machines: Box<dyn Nodes>,
+    workload: Small,
+    bounds: Bounds,
+    search: Search,
+    has_leader: bool,
+}
+
+impl ModelCheck {
+    /// Builds the model from the scenario's target and the kind of its workload. Faults come from `options`.
+    pub fn new(engine: &Engine, scenario: &Scenario, options: &ModelCheckOptions) -> Result<ModelCheck, Failure> {
+        let target = &scenario.target;
+        let workload = small(engine, scenario)?;
+        let Some(adapter) = engine.target_of(scenario)?.machines() else {
+            return Err(Failure::Usage(format!("a {} target has no machines to explore", target.kind())));
+        };
+        let machines = adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
+        let machines = machines.map_err(|error| Failure::Usage(error.to_string()))?;
+        let bounds = options.bounds(&workload, target)?;
+        let threads = options.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+        let search = Search { threads, max_states: options.max_states, time: options.time };
+        Ok(ModelCheck { machines, workload, bounds, search, has_leader: target.leads() })
+    }
+
+    /// The bounds of the state space.
+    pub fn bounds(&self) -> &Bounds {
+        &self.bounds
+    }
+
+    /// Searches the state space breadth first, and calls `progress` periodically.
+    pub fn run(self, progress: &mut dyn FnMut(Progress)) -> ModelCheckReport {
+        let began = Instant::now();
+        let outcome = duress_model_check::check(self.machines, self.workload, self.bounds, &self.search, progress);
+        let consensus = if self.has_leader { ", at most one node leads in a term, logs agree" } else { "" };
+        let properties = format!("{}{consensus}", self.workload.promise);
+        ModelCheckReport { verdict: verdict(&outcome), outcome, elapsed: began.elapsed(), properties }
+    }
+
+    /// Serves stateright's explorer until the process ends. `listening` receives the bound address.
+    pub fn serve(self, address: SocketAddr, listening: &dyn Fn(SocketAddr)) -> Result<(), Failure> {
+        duress_model_check::explore(self.machines, self.workload, self.bounds, address, listening)
+            .map_err(|e| Failure::Usage(format!("can't serve at {address}: {e}")))
+    }
+}
+
+/// The scenario's workload in miniature.
+fn small(engine: &Engine, scenario: &Scenario) -> Result<Small, Failure> {
+    let name = scenario.workload.kind();
+    if let Some(bug) = scenario.target.bug()
+        && let Some(other) = bug.workload.filter(|other| *other != name)
+    {
+        let why = format!("{} shows with the {other} workload only: add --workload {other}, or hunt for it", bug.name);
+        return Err(Failure::Usage(why));
+    }
+    let small = engine.workload(name).and_then(|workload| workload.small());
+    small.ok_or_else(|| {
+        let can = engine.workloads().iter().filter(|workload| workload.small().is_some());
+        let can: Vec<&str> = can.map(|workload| workload.name()).collect();
+        Failure::Usage(format!("the {name} workload can't be explored; --workload takes {}", can.join(", ")))
+    })
+}
+
+/// What exploring a tiny cluster has shown.
+pub struct Proof {
+    /// Whether there is a counterexample.
+    pub broken: bool,
+    /// The result as plain text.
+    pub words: String,
+}
+
+/// Explores every state of the scenario's target with as few nodes and operations as tell something, for so long.
+/// `None` if it can't be explored, or not to its end in that time: then nothing follows.
+pub fn tiny(engine: &Engine, scenario: &Scenario, time: Duration) -> Option<Proof> {
+    let small = small(engine, scenario).ok()?;
+    let kit = engine.target_of(scenario).ok()?.machines()?;
+    let began = Instant::now();
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    // Its own size, if that is small; else the smallest that there can be.
+    let own = scenario.target.nodes();
+    let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
+    let sizes = Some(scenario.target.clone()).filter(|_| own <= 3).into_iter().chain(fewer);
+    for target in sizes {
+        let machines = kit.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default()).ok()?;
+        let bounds = Bounds { timeouts: 1, terms: 4, in_flight: 2, warm: true, ..Bounds::new(&small, 2) };
+        let left = time.saturating_sub(began.elapsed());
+        let search = Search { threads, max_states: 1_000_000, time: left.min(time / 2) };
+        let outcome = duress_model_check::check(machines, small, bounds, &search, &mut |_| ());
+        let (nodes, states) = (target.nodes(), grouped(outcome.unique_states as u64));
+        match verdict(&outcome) {
+            Verdict::Valid => {
+                let words =
+                    format!("proved for {nodes} nodes, 2 operations: {}, in each of {states} states", small.promise);
+                return Some(Proof { broken: false, words });
+            }
+            Verdict::Invalid => {
+                let story = outcome.counterexample.map(|story| story.to_string()).unwrap_or_default();
+                let words = format!("broken with {nodes} nodes, 2 operations:\n{}", story.trim_end());
+                return Some(Proof { broken: true, words });
+            }
+            Verdict::Unknown => {}
+        }
+    }
+    None
+}

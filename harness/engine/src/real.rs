@@ -1,0 +1,18 @@
+//! Runs on real processes.
+//!
+//! A run spans two processes. The caller validates the scenario with [`check`] and calls [`carry_out`], which asks the
+//! backend to start this executable again, inside its sandbox. That process runs the [`Controller`], which deploys the
+//! cluster and records the history. The caller then checks the history.
+
+mod control_frames;
+mod controller;
+mod external_target;
+mod launch;
+mod machine_target;
+pub mod online_checker;
+mod plan;
+mod preflight;
+
+pub use controller::Controller;
+pub use launch::{How, carry_out};
+pub use preflight::{backend, check, check_capture};

@@ -1,0 +1,56 @@
+//! Encodes and decodes the control messages between the controller and the processes that it starts.
+
+use std::ffi::OsString;
+
+use duress_core::history::{Op, Outcome, Process, Value};
+use duress_run::{ClientReport, TargetError};
+use duress_runtime::client_host::{Command, Completion};
+use duress_target_api::{Asker, Ended, NodeId};
+use smol_str::SmolStr;
+
+/// The arguments for this same program that make it one of its own processes.
+pub(super) fn arguments(command: &str, config: String) -> Vec<OsString> {
+    vec![command.into(), "--config".into(), config.into(), "--control-fd".into(), "3".into()]
+}
+
+/// A control message as bytes. Ours are plain data of bounded size, which postcard always takes.
+pub(super) fn payload(message: &impl serde::Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("plain data can be encoded")
+}
+
+pub(super) fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, TargetError> {
+    postcard::from_bytes(frame).map_err(|e| TargetError(format!("a control frame of {} bytes: {e}", frame.len())))
+}
+
+/// What has a client host carry out an operation; the same whatever it asks.
+pub(super) fn invoke(call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
+    let who = Asker { client: process.0, sequence };
+    payload(&Command::Perform { call, who, op: op.clone(), first: NodeId(first as u16) })
+}
+
+/// What tells a client host how the resource answered.
+pub(super) fn resource_answer(call: u64, refused: Option<&str>) -> Vec<u8> {
+    payload(&Command::ResourceAnswer { call, refused: refused.map(SmolStr::from) })
+}
+
+/// What a client host says.
+pub(super) fn client_report(frame: &[u8]) -> Result<ClientReport, TargetError> {
+    let by_itself = |call, error: Option<SmolStr>| ClientReport::Done {
+        call,
+        outcome: if error.is_some() { Outcome::Fail } else { Outcome::Ok },
+        result: Value::Nil,
+        error,
+        node: None,
+        term: None,
+    };
+    Ok(match decode::<Completion>(frame)? {
+        Completion::Called { call, outcome } => {
+            let Ended { outcome, result, error, node, term } = outcome.into();
+            let node = node.map(|node| usize::from(node.0));
+            ClientReport::Done { call, outcome, result, error, node, term }
+        }
+        Completion::Refused { call, error } => by_itself(call, Some(error)),
+        Completion::Written { call, refused } => by_itself(call, refused),
+        Completion::Write { call, lock, token } => ClientReport::ResourceWrite { call, lock, token },
+    })
+}

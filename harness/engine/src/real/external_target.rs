@@ -1,0 +1,129 @@
+//! Clusters of programs as targets of the real world: each node with an attendant that speaks for it.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use duress_adapter::{AsPrograms, Hosts, Notice, Place, Program, Said};
+use duress_core::history::{Host, Op, Process};
+use duress_core::plugin::Opts;
+use duress_run::{ClientReport, Ending, NodeMessage, ProcessPlan, Target, TargetError};
+use duress_runtime::control;
+use duress_scenario::Scenario;
+
+use super::control_frames::{arguments, client_report, invoke, resource_answer};
+
+/// A cluster of programs.
+pub(super) struct Programs {
+    kind: &'static str,
+    kit: &'static dyn AsPrograms,
+    options: Opts,
+    names: Vec<Host>,
+    /// Clients ask the first so many.
+    asked: usize,
+    sticky: bool,
+    workload: &'static str,
+}
+
+impl Programs {
+    /// The target of a scenario.
+    pub(super) fn new(scenario: &Scenario, kit: &'static dyn AsPrograms) -> Programs {
+        let target = &scenario.target;
+        let (options, facts) = (target.options().clone(), target.facts());
+        Programs {
+            kind: target.kind(),
+            kit,
+            options,
+            names: facts.names(),
+            asked: facts.asked().into(),
+            sticky: facts.sticky,
+            workload: scenario.workload.kind(),
+        }
+    }
+
+    fn nodes(&self, addresses: &[Ipv4Addr]) -> Vec<(Host, Ipv4Addr)> {
+        self.names.iter().cloned().zip(addresses.iter().copied()).collect()
+    }
+
+    /// Arguments for this same program: for which target, and what it needs to know.
+    fn ours(&self, command: &str, config: &serde_json::Value) -> Vec<std::ffi::OsString> {
+        arguments(command, serde_json::json!([self.kind, config]).to_string())
+    }
+}
+
+impl Target for Programs {
+    fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
+        let nodes = self.nodes(addresses);
+        let hosts = Hosts { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let program = self.kit.node(&self.options, &Place { hosts, node, data: data_dir });
+        let Program { program, args, env, working_dir, attendant, stop, stops_within, contained } =
+            program.map_err(TargetError)?;
+        let stop = Ending { signal: stop, within: stops_within };
+        let attendant = Some(self.ours("attend", &attendant));
+        let (program, args) = match contained {
+            Some(config) => (None, self.ours("contained", &config)),
+            None => (Some(program), args),
+        };
+        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), attendant, stop })
+    }
+
+    fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
+        let nodes = self.nodes(addresses);
+        let hosts = Hosts { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let config =
+            self.kit.workload_clients(&self.options, &hosts, self.asked, self.workload).map_err(TargetError)?;
+        Ok(ProcessPlan::this_program(self.ours("clients", &config)))
+    }
+
+    fn node_message(&self, _node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
+        let text: String = control::decode(frame).map_err(|e| TargetError(format!("an attendant's frame: {e}")))?;
+        if let Ok(notice) = serde_json::from_str(&text) {
+            return Ok(match notice {
+                Notice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
+                Notice::SetupFailed(why) => Some(NodeMessage::SetupFailed(why)),
+                Notice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                Notice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
+                _ => None,
+            });
+        }
+        let said = serde_json::from_str(&text).map_err(|e| TargetError(format!("an attendant said {text:?}: {e}")))?;
+        Ok(Some(match said {
+            Said::Ready => NodeMessage::Ready,
+            Said::Report(report) => NodeMessage::Report(report),
+            Said::Fact(fact) => NodeMessage::Fact(fact),
+            Said::Sent(messages) => NodeMessage::Sent { messages, bytes: None },
+        }))
+    }
+
+    /// Nobody here ever asks for that, so nobody is told.
+    fn fenced(&self, _node: usize) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn invoke(&self, call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
+        invoke(call, process, sequence, op, first)
+    }
+
+    fn resource_answer(&self, call: u64, refused: Option<&str>) -> Vec<u8> {
+        resource_answer(call, refused)
+    }
+
+    fn client_report(&self, frame: &[u8]) -> Result<ClientReport, TargetError> {
+        client_report(frame)
+    }
+
+    fn sticky(&self) -> bool {
+        self.sticky
+    }
+
+    fn may_end(&self) -> bool {
+        self.kit.may_end(&self.options)
+    }
+
+    fn restarts(&self, node: usize, data_dir: &Path, success: bool, starting: bool) -> bool {
+        self.kit.restarts(&self.options, node, data_dir, success, starting)
+    }
+
+    fn has_log(&self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,161 @@
+//! Follows a run's history as it grows, for `--stop-on-violation`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use duress_checkers::Budget;
+use duress_checkers::engine::online::{Online, State};
+use duress_checkers::models::transactions::ISOLATION;
+use duress_checkers::register::RegisterOp;
+use duress_checkers::transactions::{Kind, Level, Levels, Limits, check_levels, read};
+use duress_core::history::{Event, EventKind, Function, Outcome, Value, operations};
+use duress_run::Onlooker;
+use duress_scenario::Scenario;
+
+/// One for a scenario's workload, if there is one.
+pub fn of(scenario: &Scenario) -> Option<Onlooker> {
+    let options = &scenario.workload.options;
+    match scenario.workload.kind() {
+        "register" => Some(registers()),
+        kind if options.has(ISOLATION.name) => {
+            let kind = if kind == "list-append" { Kind::ListAppend } else { Kind::Register };
+            Some(transactions(kind, Level::named(options.choice(ISOLATION.name))?))
+        }
+        _ => None,
+    }
+}
+
+/// How much following one event may cost. A register that needs more is not followed any more;
+/// the whole history is judged afterwards all the same.
+const BUDGET: Budget = Budget { time: std::time::Duration::from_millis(200), memory_bytes: 64 << 20 };
+
+/// One that has seen enough when a register's operations can't be ordered.
+fn registers() -> Onlooker {
+    let mut keys: BTreeMap<Option<Value>, u32> = BTreeMap::new();
+    let mut values = BTreeMap::from([(Value::Nil, 0)]);
+    let mut online = Online::new(0, BUDGET);
+    Box::new(move |event| {
+        let mut value = |value: &Value| {
+            let next = values.len() as u32;
+            *values.entry(value.clone()).or_insert(next)
+        };
+        match &event.kind {
+            EventKind::Invoke(invocation) => {
+                let op = match RegisterOp::of(&invocation.op) {
+                    Some(RegisterOp::Read) => RegisterOp::Read,
+                    Some(RegisterOp::Write(to)) => RegisterOp::Write(value(to)),
+                    Some(RegisterOp::Cas { from, to }) => RegisterOp::Cas { from: value(from), to: value(to) },
+                    None => return false,
+                };
+                let next = keys.len() as u32;
+                let key = *keys.entry(invocation.op.key.clone()).or_insert(next);
+                online.invoke(invocation.process.0, key, op);
+                false
+            }
+            EventKind::Complete(completion) => {
+                let process = completion.process.0;
+                let violation = match completion.outcome {
+                    Outcome::Ok if completion.op.f.reads() => online.ok(process, Some(value(&completion.result))),
+                    Outcome::Ok => online.ok(process, None),
+                    Outcome::Fail => online.fail(process),
+                    Outcome::Info => {
+                        online.info(process);
+                        None
+                    }
+                };
+                violation.is_some_and(|violation| matches!(online.state(violation.key), State::Invalid(_)))
+            }
+            _ => false,
+        }
+    })
+}
+
+/// One that has seen enough when transactions violate a level. What is wrong with the beginning of a history
+/// is wrong with all of it, so the beginning is judged again whenever it has grown by an eighth: all of that
+/// together costs no more than nine times judging the whole.
+fn transactions(kind: Kind, level: Level) -> Onlooker {
+    /// Fewer than so many new ones are not worth a look.
+    const FEWEST: usize = 32;
+    /// A look that takes longer is given up; what comes later may be told sooner.
+    const LONGEST: Duration = Duration::from_secs(1);
+    let mut events: Vec<Event> = Vec::new();
+    let (mut ended, mut next) = (0, FEWEST);
+    Box::new(move |event| {
+        match &event.kind {
+            EventKind::Invoke(invocation) if invocation.op.f == Function::Txn => events.push(event.clone()),
+            EventKind::Complete(completion) if completion.op.f == Function::Txn => {
+                events.push(event.clone());
+                ended += 1;
+            }
+            _ => return false,
+        }
+        if ended < next {
+            return false;
+        }
+        next = ended + (ended / 8).max(FEWEST);
+        let Ok(operations) = operations(&events) else { return false };
+        let Ok(read) = read(&operations, kind, true) else { return false };
+        let limits = Limits { until: Some(Instant::now() + LONGEST) };
+        check_levels(&read.history, Levels::of(level), limits, false).violated.has(level)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_core::history::{Completion, Event, Invocation, Process, Time};
+
+    use super::*;
+
+    /// What an onlooker says to each of a writer's and a reader's steps, one after the other.
+    fn says(read: Value) -> Vec<bool> {
+        let (write, read_it) = (RegisterOp::Write(Value::Int(1)).on("x"), RegisterOp::Read.on("x"));
+        let mut look = registers();
+        let mut step = |kind| look(&Event { time: Time(0), kind });
+        let mut said = Vec::new();
+        for (process, op, result) in [(1, write, Value::Nil), (2, read_it, read)] {
+            let process = Process(process);
+            said.push(step(EventKind::Invoke(Invocation { process, client: None, op: op.clone() })));
+            let outcome = Outcome::Ok;
+            let completion = Completion { process, outcome, op, result, error: None, node: None, term: None };
+            said.push(step(EventKind::Complete(completion)));
+        }
+        said
+    }
+
+    /// After how many of a hundred increasing appends to a list, each of which reads it first, enough is seen.
+    /// From `lost` on, every other one reads what the one before it had read.
+    fn ends(lost: i64) -> Option<i64> {
+        let mut look = transactions(Kind::ListAppend, Level::SnapshotIsolation);
+        let list = |length: i64| Value::Vector((0..length).map(Value::Int).collect());
+        let micro = |f: &str, value| Value::Vector(vec![Value::Keyword(f.into()), "x".into(), value]);
+        (0..100).find(|number| {
+            let seen = if *number > lost && number % 2 == 1 { number - 1 } else { *number };
+            let txn = |read| {
+                duress_core::history::Op::new(
+                    Function::Txn,
+                    vec![micro("r", read), micro("append", Value::Int(*number))],
+                )
+            };
+            let (op, process) = (txn(Value::Nil), Process(1));
+            let invoke = EventKind::Invoke(Invocation { process, client: None, op: op.clone() });
+            let result = txn(list(seen)).value;
+            let outcome = Outcome::Ok;
+            let complete =
+                EventKind::Complete(Completion { process, outcome, op, result, error: None, node: None, term: None });
+            [invoke, complete].into_iter().any(|kind| look(&Event { time: Time(0), kind }))
+        })
+    }
+
+    #[test]
+    fn a_lost_update_is_seen_soon() {
+        assert_eq!(ends(1_000), None);
+        let seen = ends(40).expect("updates are lost");
+        assert!((41..=72).contains(&seen), "{seen}");
+    }
+
+    #[test]
+    fn a_stale_read_is_seen_when_it_returns() {
+        assert_eq!(says(Value::Int(1)), [false; 4]);
+        assert_eq!(says(Value::Nil), [false, false, false, true]);
+    }
+}

@@ -1,0 +1,64 @@
+//! Refuses a run that the backend cannot execute, before anything is deployed.
+
+use duress_core::seed::Seed;
+use duress_deploy_api::{Backend, Family, HostSpec};
+use duress_fault::Kind;
+use duress_scenario::Scenario;
+
+use super::plan;
+use crate::{Engine, Failure, assemble};
+
+/// The back end of a world that is no simulator.
+pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Failure> {
+    engine.backend(world).ok_or_else(|| Failure::Usage(format!("{world} is no world of real processes")))
+}
+
+/// No cluster of real processes has more nodes. Every host is heard from every other one before anything begins, and where
+/// there are forty some of that is lost.
+const MOST_NODES: u16 = 32;
+
+/// Whether a back end has what the scenario's faults need. They are never left out, so it is said
+/// before anything begins.
+pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
+    let nodes = scenario.target.nodes();
+    if nodes > MOST_NODES {
+        return Err(Failure::Usage(format!(
+            "{nodes} nodes are more than real networks have here, which is {MOST_NODES}; simulate them: \
+             `--world sim`, or `duress hunt`"
+        )));
+    }
+    assemble::require_supported(engine, scenario, &assemble::fault_kinds(scenario))?;
+    let Some(seed) = scenario.seed else { return Ok(()) };
+    let heal_first = scenario.heal_first().is_some();
+    let schedule = scenario.schedule(Seed(seed));
+    let impossible = schedule.faults().iter().find_map(|timed| match timed.fault.kind() {
+        kind @ Kind::NewAddress => Some((kind, "are told each other's addresses when they are started")),
+        kind @ (Kind::Byzantine | Kind::Adversary) => Some((kind, "say to each other what nobody here understands")),
+        _ => None,
+    });
+    if let (Some((kind, why)), Some(_)) = (impossible, engine.target_of(scenario)?.programs()) {
+        return Err(Failure::Usage(format!(
+            "{kind} can't be had here: somebody else's programs {why}; leave it out of `faults`"
+        )));
+    }
+    let places = plan::places(engine, scenario)?;
+    if let Some(programs) = engine.target_of(scenario)?.programs() {
+        programs
+            .warnings(scenario.target.options())
+            .iter()
+            .for_each(|warning| engine.warn(&format!("warning: {warning}")));
+    }
+    let clients = scenario.client_names().into_iter().map(HostSpec::new);
+    let hosts: Vec<HostSpec> = scenario.node_names().into_iter().map(HostSpec::node).chain(clients).collect();
+    backend.check(&hosts, &places).map_err(|e| Failure::Infrastructure(e.to_string()))?;
+    duress_run::check(backend, &places, schedule.faults(), heal_first)
+        .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))
+}
+
+/// Refuses packet capture on a backend that does not see the frames.
+pub fn check_capture(backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
+    match backend.lacks(Family::Frames, &scenario.hosts) {
+        Some(missing) => Err(Failure::Infrastructure(format!("--pcap needs {}: {}", missing.needs, missing.why))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,31 @@
+//! The plugins that scenarios can name.
+
+use duress_adapter::Kit;
+use duress_checkers::Judge;
+use duress_deploy_api::Backend;
+use duress_workload_api::Workload;
+
+/// All plugins of an [`Engine`](crate::Engine). If two have the same name, the first one is used.
+#[derive(Clone)]
+pub struct Registry {
+    /// Systems under test. The first is the default.
+    pub targets: Vec<&'static dyn Kit>,
+    /// Workloads.
+    pub workloads: Vec<&'static dyn Workload>,
+    /// Checkers.
+    pub checkers: Vec<&'static dyn Judge>,
+    /// Backends for real processes. The first is the default.
+    pub backends: Vec<&'static dyn Backend>,
+}
+
+impl Registry {
+    /// The built-in workloads and checkers, without targets or backends.
+    pub fn standard() -> Registry {
+        Registry {
+            targets: Vec::new(),
+            workloads: duress_standard_workloads::ALL.to_vec(),
+            checkers: duress_checkers::all().collect(),
+            backends: Vec::new(),
+        }
+    }
+}

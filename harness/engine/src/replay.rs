@@ -1,0 +1,11 @@
+//! Replays a repro: exactly in the simulator, or approximately on a real cluster.
+
+#[cfg(feature = "run")]
+pub mod cluster;
+mod exact;
+mod report;
+mod source;
+
+pub use exact::{ReplayOptions, replay};
+pub use report::{ReplayReport, Search};
+pub use source::{Source, finding_in, parse, stored_simulation};

@@ -1,0 +1,197 @@
+//! Replays a finding on a real cluster. The schedule is fixed but the outcome is not, so the run is repeated.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use duress_checkers::{Class, Results, Verdict};
+use duress_core::history::{Event, EventKind};
+use duress_deploy_api::Backend;
+use duress_fault::{Fault, Selector, Timed, Trigger};
+use duress_hunt::{Property, Repro};
+use duress_scenario::{Faults, Scenario};
+
+use super::Source;
+use crate::real::{self, How};
+use crate::simulation::{simulator, trace};
+use crate::{Engine, Failure, RunDir};
+
+/// The number of runs with each outcome.
+#[derive(Default)]
+pub struct Tally {
+    /// Runs that violated the property.
+    pub shown: u32,
+    /// Valid runs.
+    pub valid: u32,
+    /// Runs that violated another property.
+    pub other: u32,
+    /// Runs without a verdict.
+    pub unknown: u32,
+    /// Runs that could not be executed.
+    pub failed: u32,
+    /// Whether the user stopped the replay early.
+    pub interrupted: bool,
+}
+
+/// Runs a scenario `times` times under `out`, and counts the violations of `property`. `finished` receives the number,
+/// the directory and a summary of each run.
+pub fn repeat(
+    engine: &Engine,
+    backend: &dyn Backend,
+    scenario: &Scenario,
+    property: &Property,
+    out: &Path,
+    times: u32,
+    finished: &mut dyn FnMut(u32, &RunDir, &str),
+) -> Result<Tally, Failure> {
+    real::check(engine, backend, scenario)?;
+    let mut tally = Tally::default();
+    for number in 1..=times {
+        let directory = RunDir::with_scenario(engine, out, &format!("{}-replay", scenario.name), scenario)?;
+        let said = match real::carry_out(engine, backend, &directory, scenario, How::QUIET, |_| {}) {
+            Ok(judged) => {
+                tally.interrupted = judged.interrupted;
+                tally.count(property, &judged.results)
+            }
+            // One run that can't be carried out doesn't undo the others.
+            Err(Failure::Infrastructure(why)) if times > 1 => {
+                tally.failed += 1;
+                format!("not carried out: {why}")
+            }
+            Err(other) => return Err(other),
+        };
+        finished(number, &directory, &said);
+        if tally.interrupted {
+            break;
+        }
+    }
+    Ok(tally)
+}
+
+impl Tally {
+    /// What all runs together say. Those that were not carried out because somebody interrupted the replay
+    /// would have said something, too.
+    pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
+        match self {
+            Tally { failed, .. } if *failed == times => {
+                Err(Failure::Infrastructure("no run could be carried out".into()))
+            }
+            Tally { shown: 0, other: 0, unknown: 0, failed: 0, .. } if !self.interrupted => Ok(Verdict::Valid),
+            Tally { shown: 0, other: 0, .. } => Ok(Verdict::Unknown),
+            _ => Ok(Verdict::Invalid),
+        }
+    }
+
+    /// Counts a run, and says what it showed.
+    fn count(&mut self, property: &Property, results: &Results) -> String {
+        let invalid: Vec<&str> = results
+            .reports
+            .iter()
+            .filter(|report| report.verdict == Verdict::Invalid)
+            .map(|report| report.checker.as_ref())
+            .collect();
+        let violated = match property {
+            Property::Checker(name) => invalid.contains(&name.as_str()),
+            // In a real run a cluster that doesn't serve makes the verdict unknown.
+            _ => results.class == Some(Class::Unavailable),
+        };
+        match (violated, results.verdict) {
+            (true, _) => {
+                self.shown += 1;
+                "it shows".into()
+            }
+            (false, Verdict::Valid) => {
+                self.valid += 1;
+                "it doesn't show (valid)".into()
+            }
+            (false, Verdict::Invalid) => {
+                self.other += 1;
+                format!("it doesn't show, but {} is violated", invalid.join(", "))
+            }
+            (false, Verdict::Unknown) => {
+                self.unknown += 1;
+                let why = results.reports.iter().find(|report| report.verdict == Verdict::Unknown);
+                format!("unknown: {}", why.map_or("", |report| report.summary.as_ref()))
+            }
+        }
+    }
+
+    /// The counts in one line.
+    pub fn words(&self, property: &Property, times: u32) -> String {
+        let mut text = format!("{property} shows in {} of {times} real runs", self.shown);
+        for (count, words) in [
+            (self.valid, "valid"),
+            (self.other, "with another violation"),
+            (self.unknown, "unknown"),
+            (self.failed, "not carried out"),
+        ] {
+            if count > 0 {
+                text += &format!("; {count} {words}");
+            }
+        }
+        text + if self.interrupted { "; interrupted" } else { "" }
+    }
+}
+
+/// The scenario that asks a real cluster for the same faults, under as much load as goes: the few
+/// operations that are left in the simulator would seldom hit the moment in reality. All times
+/// are stretched, and who led or held a lock in the simulator is named by that part.
+pub fn stretched(engine: &Engine, repro: &Repro, source: Source, stretch: u32) -> Scenario {
+    let run = simulator(engine).simulate(&repro.case);
+    if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != Source::StoredRun) {
+        engine.warn(&format!("warning: {mismatch}. Leaders and lock holders are taken from the new run."));
+    }
+    let mut scenario = repro.case.scenario.clone();
+    let mut faults = Vec::new();
+    // Shrinking leaves gaps in the numbers, which triggers refer to.
+    let mut renumbered = BTreeMap::new();
+    for timed in &repro.case.schedule {
+        let fault = by_part(&timed.fault, timed.number, &run.events);
+        let number = faults.len() as u64 + 1;
+        renumbered.insert(timed.number, number);
+        let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(Duration::from_millis(1)));
+        faults.push(Timed { when: timed.when.clone(), ..Timed::new(number, at, lasts, fault) });
+    }
+    for fault in &mut faults {
+        if let Some(Trigger::Faults { numbers, .. }) = &mut fault.when {
+            *numbers = numbers.iter().filter_map(|number| renumbered.get(number).copied()).collect();
+        }
+    }
+    let end = faults.iter().map(Timed::end).max().unwrap_or_default();
+    scenario.time = scenario.time.max(end + Duration::from_secs(1));
+    scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
+    let workload = &mut scenario.workload;
+    let least = if workload.has_own_pace() { 4 } else { 10 };
+    workload.set_rate(None);
+    workload.free_ops(2_000);
+    workload.set_concurrency(workload.concurrency().max(least));
+    scenario
+}
+
+/// A fault of one host that led, or that was using what a lock protects, hits whoever does so: in
+/// reality it may be another one.
+fn by_part(fault: &Fault, number: u64, events: &[Event]) -> Fault {
+    let Fault::Hosts { who: Selector::Names(names), harm } = fault else { return fault.clone() };
+    let [name] = &names[..] else { return fault.clone() };
+    let mut leads = false;
+    let mut at_work = BTreeMap::new();
+    for event in events {
+        match &event.kind {
+            EventKind::Observation(report) if report.node == *name && report.role.is_some() => leads = report.leads,
+            EventKind::Invoke(invocation) if duress_workload_api::client::work(&invocation.op).is_some() => {
+                at_work.insert(invocation.process, invocation.client.as_ref().map(|client| client.host.clone()));
+            }
+            EventKind::Complete(completion) => {
+                at_work.remove(&completion.process);
+            }
+            EventKind::Fault(event) if event.fault == number => break,
+            _ => {}
+        }
+    }
+    let part = match () {
+        () if leads => Selector::Primary,
+        () if at_work.values().any(|host| host.as_ref() == Some(name)) => Selector::Holder,
+        () => return fault.clone(),
+    };
+    Fault::Hosts { who: part, harm: *harm }
+}

@@ -1,0 +1,70 @@
+//! Finds and parses the repro to replay.
+
+use std::path::{Path, PathBuf};
+
+use duress_hunt::{Case, Property, Repro};
+use duress_scenario::Scenario;
+
+use crate::simulation::{simulator, trace};
+use crate::{Engine, Failure, program};
+
+/// The origin of a repro.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// A repro file.
+    File {
+        /// Whether the file was changed after it was written, if that is known.
+        edited: Option<bool>,
+    },
+    /// The scenario and results of a simulated run that is known not to repeat.
+    StoredRun,
+}
+
+/// The finding of a hunt's directory, if there is one and no other.
+pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
+    let entries = std::fs::read_dir(directory);
+    let entries = entries.map_err(|e| Failure::Usage(format!("can't look into {}: {e}", directory.display())))?;
+    let is_finding = |path: &PathBuf| path.to_string_lossy().ends_with(".repro.yaml");
+    let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_finding).collect();
+    found.sort();
+    match (found.len(), found.pop()) {
+        (1, Some(one)) => Ok(one),
+        (0, _) | (_, None) => Err(Failure::Usage(format!("{} has no *.repro.yaml in it", directory.display()))),
+        (_, Some(last)) => {
+            let all: Vec<String> = found.iter().chain([&last]).map(|path| path.display().to_string()).collect();
+            Err(Failure::Usage(format!("which of these?\n  {}", all.join("\n  "))))
+        }
+    }
+}
+
+/// Parses a repro that was read from `path`. Errors call it `name`, which differs from the path inside a bundle.
+pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(Repro, Source), Failure> {
+    let definitions = engine.definitions();
+    let repro = Repro::parse(bytes, name, &definitions).map_err(|error| {
+        if Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
+            return Failure::Usage(error.to_string());
+        }
+        let [run, hunt] = ["run", "hunt"].map(|subcommand| engine.frontend().command_line(subcommand, path));
+        Failure::Usage(format!("{name} is a scenario, not a finding: run it with `{run}` or `{hunt}`"))
+    })?;
+    Ok((repro, Source::File { edited: Repro::is_edited(&String::from_utf8_lossy(bytes)) }))
+}
+
+/// The finding of a simulated run that was bundled without a repro, because it could not be repeated. It has no trace hash.
+pub fn stored_simulation(engine: &Engine, scenario: &[u8], broken: &[String]) -> Result<Repro, Failure> {
+    let name = "the bundle's scenario";
+    let scenario = Scenario::parse_stored(&String::from_utf8_lossy(scenario), name, &engine.definitions());
+    let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
+    let case =
+        trace::case(engine, &scenario).ok_or_else(|| Failure::Usage(format!("this version can't simulate {name}")))?;
+    let checkers = simulator(engine).checkers(&scenario);
+    let is_checked = |property: &Property| checkers.iter().any(|checker| checker.name() == property.name());
+    let Some(property) = broken.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
+        return Err(Failure::Usage(format!(
+            "this simulated run has no violation to replay; run its scenario.yaml with `{} run --world sim`",
+            program::name()
+        )));
+    };
+    let case = Case { weighs: false, ..case };
+    Ok(Repro { version: "unknown".into(), property, summary: String::new(), trace_hash: 0, case })
+}

@@ -1,0 +1,247 @@
+//! Where a run is kept: `<out>/<scenario>/<time>/`, with a `latest` link beside it.
+
+use std::io;
+#[cfg(unix)]
+use std::os::unix::fs::symlink;
+#[cfg(windows)]
+use std::os::windows::fs::symlink_dir as symlink;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use duress_scenario::Scenario;
+
+use crate::{Engine, Failure, files};
+
+/// The name of the link to a scenario's latest run.
+const LATEST: &str = "latest";
+
+/// The directory of one run.
+#[derive(Clone, Debug)]
+pub struct RunDir(PathBuf);
+
+impl RunDir {
+    /// Makes a new one, named after the present time in UTC.
+    pub fn create(engine: &Engine, out: &Path, scenario: &str) -> Result<RunDir, Failure> {
+        let directory = RunDir::create_unlinked(engine, out, scenario)?;
+        directory.make_latest(engine);
+        Ok(directory)
+    }
+
+    /// Like [`RunDir::create`], and stores `scenario` in the new directory.
+    pub fn with_scenario(engine: &Engine, out: &Path, name: &str, scenario: &Scenario) -> Result<RunDir, Failure> {
+        let directory = RunDir::create(engine, out, name)?;
+        files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+        Ok(directory)
+    }
+
+    /// Like [`RunDir::create`], but `latest` keeps pointing at the previous run until [`RunDir::make_latest`].
+    pub fn create_unlinked(engine: &Engine, out: &Path, scenario: &str) -> Result<RunDir, Failure> {
+        let failed = |e| Failure::infrastructure(&format!("can't make a run directory in {}", out.display()), e);
+        let directory = RunDir::made(out, scenario).map_err(failed)?;
+        engine.frontend().directory_created(directory.path());
+        Ok(directory)
+    }
+
+    /// Points `latest` at this run. Some file systems have no symbolic links, so a failure is only a warning.
+    pub fn make_latest(&self, engine: &Engine) {
+        let (Some(parent), Some(name)) = (self.0.parent(), self.0.file_name()) else { return };
+        if let Err(error) = link_latest(parent, name.as_ref()) {
+            engine.warn(&format!("warning: can't point {} at the new run: {error}", parent.join(LATEST).display()));
+        }
+    }
+
+    /// The latest run in a scenario's folder: the target of `latest`, or the newest run if a copy has lost that link.
+    pub fn latest(parent: &Path) -> Option<RunDir> {
+        RunDir::open(&parent.join(LATEST)).ok().or_else(|| RunDir::open(&parent.join(newest(parent)?)).ok())
+    }
+
+    fn made(out: &Path, scenario: &str) -> io::Result<RunDir> {
+        let parent = out.join(scenario);
+        std::fs::create_dir_all(&parent)?;
+        let parent = parent.canonicalize()?;
+        let stamp = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(['-', ':'], "");
+        for attempt in 0..1000 {
+            let name = if attempt == 0 { stamp.clone() } else { format!("{stamp}-{attempt}") };
+            let path = parent.join(&name);
+            match std::fs::create_dir(&path) {
+                Ok(()) => return Ok(RunDir(path)),
+                Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+                Err(e) => return Err(e),
+            }
+        }
+        Err(io::Error::other(format!("{} holds a thousand runs of this second", parent.display())))
+    }
+
+    /// Takes back one of which nothing can be known.
+    pub fn withdraw(&self) {
+        // Whoever can't remove it has at least been told.
+        let _ = std::fs::remove_dir_all(&self.0);
+        let Some(parent) = self.0.parent() else { return };
+        if std::fs::read_link(parent.join(LATEST)).is_ok_and(|latest| Some(latest.as_os_str()) == self.0.file_name()) {
+            let _ = match newest(parent) {
+                Some(last) => link_latest(parent, last.as_ref()),
+                None => std::fs::remove_file(parent.join(LATEST)),
+            };
+        }
+    }
+
+    /// One that is there already.
+    pub fn open(path: &Path) -> io::Result<RunDir> {
+        let path = path.canonicalize()?;
+        if !path.is_dir() {
+            return Err(io::Error::new(io::ErrorKind::NotADirectory, "not a run directory"));
+        }
+        Ok(RunDir(path))
+    }
+
+    /// The absolute path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// The scenario as it was run, with every default.
+    pub fn scenario(&self) -> PathBuf {
+        self.0.join("scenario.yaml")
+    }
+
+    /// The script that is played, if one is.
+    pub fn script(&self) -> PathBuf {
+        self.0.join("run.script")
+    }
+
+    /// What happened.
+    pub fn history(&self) -> PathBuf {
+        self.0.join("history.jsonl")
+    }
+
+    /// What was done by hand, if that was a kept cluster.
+    pub fn by_hand(&self) -> PathBuf {
+        self.0.join("by-hand.jsonl")
+    }
+
+    /// How the run ended, apart from its history.
+    pub fn ended(&self) -> PathBuf {
+        self.0.join("run.json")
+    }
+
+    /// The verdict and its reasons.
+    pub fn results(&self) -> PathBuf {
+        self.0.join("results.json")
+    }
+
+    /// The page with everything that is known of it.
+    pub fn report(&self) -> PathBuf {
+        self.0.join("report.html")
+    }
+
+    /// Whether it was carried out by the simulator, where nothing keeps a log.
+    pub fn is_simulated(&self) -> bool {
+        !self.log().exists() && !self.ended().exists()
+    }
+
+    /// The name of the file with every frame, if they were captured.
+    pub const CAPTURE: &str = "capture.pcapng";
+
+    /// That file.
+    pub fn capture(&self) -> PathBuf {
+        self.0.join(RunDir::CAPTURE)
+    }
+
+    /// What the harness had to say.
+    pub fn log(&self) -> PathBuf {
+        self.0.join("duress.log")
+    }
+}
+
+/// The start time and sequence number in the name of a run directory, `20270131T120000Z` or `20270131T120000Z-2`. `None`
+/// for any other name.
+pub fn started(name: &str) -> Option<(SystemTime, u32)> {
+    let (stamp, sequence) = match name.split_once('-') {
+        Some((stamp, sequence)) => (stamp, sequence.parse().ok()?),
+        None => (name, 0),
+    };
+    if stamp.len() != 16 || !stamp.is_ascii() {
+        return None;
+    }
+    let [year, month, day_and_hour, minute, rest] = [0..4, 4..6, 6..11, 11..13, 13..16].map(|range| &stamp[range]);
+    let time = humantime::parse_rfc3339(&format!("{year}-{month}-{day_and_hour}:{minute}:{rest}")).ok()?;
+    Some((time, sequence))
+}
+
+/// The name of the run that started last in a scenario's folder.
+fn newest(parent: &Path) -> Option<String> {
+    let folders = std::fs::read_dir(parent).ok()?.flatten().filter(|entry| entry.path().is_dir());
+    let names = folders.filter_map(|entry| entry.file_name().into_string().ok());
+    names.filter_map(|name| Some((started(&name)?, name))).max().map(|(_, name)| name)
+}
+
+/// Points `latest` at a run, in one step: a reader sees the old link or the new one.
+fn link_latest(parent: &Path, name: &Path) -> io::Result<()> {
+    // The run's name keeps the temporary links of concurrent threads apart.
+    let fresh = parent.join(format!(".latest-{}-{}", std::process::id(), name.display()));
+    let latest = parent.join(LATEST);
+    match std::fs::remove_file(&fresh) {
+        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
+        _ => {}
+    }
+    symlink(name, &fresh)?;
+    let linked = set_aside(&latest).and_then(|()| std::fs::rename(&fresh, &latest));
+    if linked.is_err() {
+        let _ = std::fs::remove_file(&fresh);
+    }
+    linked
+}
+
+/// Renames `latest` if it is a directory, as `cp -L`, zip and CI artifacts leave it. It may be the only copy of its run.
+fn set_aside(latest: &Path) -> io::Result<()> {
+    if !latest.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+        return Ok(());
+    }
+    let mut names = (1..1000).map(|number| latest.with_file_name(format!("{LATEST}-copy-{number}")));
+    let free = names.find(|path| path.symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
+    std::fs::rename(latest, free)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Registry;
+
+    #[test]
+    fn only_generated_names_have_a_start_time() {
+        let (time, sequence) = started("20270131T120000Z-2").unwrap();
+        assert_eq!((time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs(), sequence), (1_801_396_800, 2));
+        assert!(started("20270131T120000Z-10") > started("20270131T120000Z-9"));
+        for name in ["latest", "20271331T120000Z", "äöüäöüäö", "20270131T120000Z-good", "20270131T120000Z.bak"]
+        {
+            assert_eq!(started(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_copied_store_takes_new_runs_and_loses_nothing() {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().join("kv");
+        for copy in ["latest-copy-1", "latest-copy-2"] {
+            let _ = std::fs::remove_file(folder.join(LATEST));
+            std::fs::create_dir_all(folder.join(LATEST)).unwrap();
+            std::fs::write(folder.join("latest/results.json"), copy).unwrap();
+            let run = RunDir::create(&Engine::new(Registry::standard()), store.path(), "kv").unwrap();
+            assert_eq!(folder.join(LATEST).canonicalize().unwrap(), run.path());
+            assert_eq!(std::fs::read_to_string(folder.join(copy).join("results.json")).unwrap(), copy);
+        }
+    }
+
+    #[test]
+    fn a_renamed_run_never_becomes_the_latest() {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().canonicalize().unwrap().join("kv");
+        for name in ["baseline", "20200101T000000Z-9", "20200101T000000Z-10"] {
+            std::fs::create_dir_all(folder.join(name)).unwrap();
+        }
+        let newest = folder.join("20200101T000000Z-10");
+        assert_eq!(RunDir::latest(&folder).unwrap().path(), newest);
+        RunDir::create(&Engine::new(Registry::standard()), store.path(), "kv").unwrap().withdraw();
+        assert_eq!(folder.join(LATEST).canonicalize().unwrap(), newest);
+    }
+}

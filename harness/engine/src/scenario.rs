@@ -1,0 +1,113 @@
+//! Loads scenarios from files, options and run directories, and summarizes them.
+
+use std::hash::{BuildHasher, Hasher};
+use std::path::Path;
+use std::time::Duration;
+
+use duress_hunt::Repro;
+use duress_scenario::{Faults, Options, Scenario};
+
+use crate::files::read;
+use crate::{Engine, Failure, RunDir};
+
+/// Like [`resolve`], and draws a random seed if the scenario has none.
+pub fn load(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
+    let mut scenario = resolve(engine, file, options)?;
+    scenario.seed.get_or_insert_with(fresh_seed);
+    Ok(scenario)
+}
+
+/// The scenario in `file`, or else the default scenario, with `options` applied.
+pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
+    let definitions = engine.definitions();
+    let Some(file) = file else { return Scenario::from_options(options, &definitions).map_err(usage) };
+    let overrides = options.overrides().map_err(usage)?;
+    let (bytes, name) = (read(file)?, file.display().to_string());
+    let parse = |bytes: &[u8]| Scenario::parse_bytes(bytes, &name, &overrides, &definitions);
+    let parsed = parse(&bytes).or_else(|error| {
+        let upgraded = if belongs_to_a_run(file) { upgraded(engine, &bytes) } else { None };
+        upgraded.and_then(|text| parse(text.as_bytes()).ok()).ok_or(error)
+    });
+    parsed.map_err(|error| {
+        if Repro::parse(&bytes, &name, &definitions).is_err() {
+            return usage(error);
+        }
+        let replay = engine.frontend().command_line("replay", file);
+        Failure::Usage(format!("{name} is a finding, not a scenario: repeat it with `{replay}`"))
+    })
+}
+
+/// The scenario in a YAML text, with `options` applied.
+pub fn parse(engine: &Engine, yaml: &str, options: &Options) -> Result<Scenario, Failure> {
+    let overrides = options.overrides().map_err(usage)?;
+    Scenario::parse_bytes(yaml.as_bytes(), "scenario.yaml", &overrides, &engine.definitions()).map_err(usage)
+}
+
+/// A duration of the command line.
+pub fn duration(option: &str, text: &str) -> Result<Duration, Failure> {
+    duress_core::plugin::duration::read(text).map_err(|e| Failure::Usage(format!("{option} {text}: {e}")))
+}
+
+/// Whether a scenario file was stored by a run or a hunt, and not written by a user.
+fn belongs_to_a_run(file: &Path) -> bool {
+    file.ends_with("scenario.yaml")
+        && ["history.jsonl", "hunt.json"].iter().any(|name| file.with_file_name(name).is_file())
+}
+
+/// A stored scenario in the spelling of this version, so that it can run again.
+pub fn upgraded(engine: &Engine, stored: &[u8]) -> Option<String> {
+    let scenario = Scenario::parse_stored(std::str::from_utf8(stored).ok()?, "scenario.yaml", &engine.definitions());
+    scenario.ok().as_ref().map(Scenario::to_yaml)
+}
+
+/// The scenario of a stored run, as it was run. It is not validated again.
+pub fn stored(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> {
+    let file = directory.scenario();
+    Scenario::parse_stored(&String::from_utf8_lossy(&read(&file)?), &file.display().to_string(), &engine.definitions())
+        .map_err(usage)
+}
+
+fn usage(error: duress_scenario::Error) -> Failure {
+    Failure::Usage(error.to_string())
+}
+
+/// A seed that nobody chose. Small enough to be read out and typed.
+pub fn fresh_seed() -> u64 {
+    let state = std::collections::hash_map::RandomState::new();
+    state.build_hasher().finish() % 1_000_000_000
+}
+
+/// A scenario in a line, after a word of warning if a bug is planted in its target.
+pub fn describe(scenario: &Scenario) -> String {
+    let faults = match &scenario.faults {
+        Faults::None => "no faults".to_string(),
+        Faults::Planned(plan) => {
+            let kinds: Vec<_> = plan.kinds.iter().map(|kind| kind.name()).collect();
+            format!("faults: {}", kinds.join(", "))
+        }
+        Faults::Scripted(faults) => match faults.len() {
+            1 => "one scripted fault".to_string(),
+            n => format!("{n} scripted faults"),
+        },
+    };
+    describe_with(scenario, &faults)
+}
+
+/// The same of a scenario whose faults are told in these words.
+pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
+    let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));
+    format!(
+        "{}{}: {} {} {}, {} workload by {} processes on {} client hosts, {}, {}, seed {}",
+        bug.unwrap_or_default(),
+        scenario.name,
+        scenario.target.nodes(),
+        scenario.target.kind(),
+        if scenario.target.nodes() == 1 { "node" } else { "nodes" },
+        scenario.workload.kind(),
+        scenario.workload.concurrency(),
+        scenario.clients,
+        faults,
+        duress_scenario::format_duration(scenario.time),
+        scenario.seed.unwrap_or_default(),
+    )
+}

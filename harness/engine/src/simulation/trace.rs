@@ -1,0 +1,95 @@
+//! Decides whether simulating a stored run again gives the run that was stored.
+//!
+//! A simulation is deterministic for one version of the code only. Anything that is derived from a second simulation, such
+//! as a message diagram or a repro file, describes the stored run only if the two match.
+
+use std::io::Read;
+use std::path::PathBuf;
+
+use duress_core::history::{Event, jsonl};
+use duress_hunt::{Case, Repro};
+use duress_scenario::Scenario;
+use duress_sim::SimRun;
+use serde::{Deserialize, Serialize};
+
+use super::simulator;
+use crate::{Engine, RunDir, assemble, program};
+
+/// The file in a simulated run's directory that holds its trace hash.
+pub const FILE: &str = "trace.json";
+const MAX_FILE_BYTES: u64 = 4096;
+
+/// The identity of a simulated run.
+#[derive(Deserialize, Serialize)]
+struct Trace {
+    /// The version that simulated it.
+    duress: String,
+    trace_hash: String,
+}
+
+fn path(directory: &RunDir) -> PathBuf {
+    directory.path().join(FILE)
+}
+
+fn hash(run: &SimRun) -> String {
+    format!("{:016x}", run.trace_hash)
+}
+
+/// Stores a run's trace hash in its directory.
+pub(super) fn store(run: &SimRun, directory: &RunDir) -> std::io::Result<()> {
+    let trace = Trace { duress: program::version(), trace_hash: hash(run) };
+    std::fs::write(path(directory), serde_json::to_string_pretty(&trace)? + "\n")
+}
+
+fn read(directory: &RunDir) -> Option<Trace> {
+    let file = std::fs::File::open(Some(path(directory)).filter(|path| path.is_file())?).ok()?;
+    serde_json::from_reader(file.take(MAX_FILE_BYTES)).ok()
+}
+
+/// The case that `duress run --world sim` makes of a stored scenario. `None` if this version would refuse to simulate it.
+pub fn case(engine: &Engine, scenario: &Scenario) -> Option<Case> {
+    let runnable = assemble::can_be_simulated(engine, scenario).is_ok() && scenario.can_be_written();
+    runnable.then(|| Case { weighs: true, ..Case::of(scenario) })
+}
+
+/// Simulates the run in `directory` again, and returns it only if it is the same run. `stored` is its history. Earlier
+/// versions stored no trace hash, so for their runs the history alone decides.
+pub fn repeat(engine: &Engine, directory: &RunDir, scenario: &Scenario, stored: &[Event]) -> Option<(Case, SimRun)> {
+    let case = case(engine, scenario)?;
+    let run = simulator(engine).simulate(&case);
+    let same = read(directory).is_none_or(|trace| trace.trace_hash == hash(&run)) && same_history(&run, stored);
+    same.then_some((case, run))
+}
+
+/// Whether storing `run` and reading it back would give `stored`.
+pub fn same_history(run: &SimRun, stored: &[Event]) -> bool {
+    // Serialization can round a measurement, or change a keyword to a string.
+    let reread = |event: &Event| {
+        let mut line = Vec::new();
+        jsonl::write(event, &mut line).ok().and_then(|()| jsonl::event(&line).ok())
+    };
+    let same = |(new, old): (&Event, &Event)| new == old || reread(new).as_ref() == Some(old);
+    run.events.len() == stored.len() && run.events.iter().zip(stored).all(same)
+}
+
+/// The message for a repro whose trace hash differs from that of its simulation. `None` if they match.
+pub fn repro_mismatch(repro: &Repro, run: &SimRun) -> Option<String> {
+    (run.trace_hash != repro.trace_hash).then(|| {
+        format!(
+            "the run differs from the one that was found: Duress {} stored the trace hash {:016x}, and Duress {} gives {}",
+            repro.version,
+            repro.trace_hash,
+            program::version(),
+            hash(run)
+        )
+    })
+}
+
+/// The message for a stored run that does not match its simulation.
+pub fn mismatch(directory: &RunDir) -> String {
+    format!(
+        "simulating {} again with Duress {} gives a different trace than the stored run",
+        directory.path().display(),
+        program::version()
+    )
+}

@@ -1,0 +1,166 @@
+//! Getting out of a case from which no single thing can be left out.
+//!
+//! Often a fault is needed only because another one ends too soon, and an operation only because a snapshot is due after
+//! so many. So something is left out and something else is nudged *together*. Where that doesn't help, nudges alone lead
+//! to another case of the same size, from which it may: a local search with sideways moves (as in Selman, Levesque and
+//! Mitchell, "A new method for solving hard satisfiability problems", AAAI 1992).
+
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::{Fault, Grudge, LinkHarm, Timed};
+
+use super::operations::leave_out;
+use super::{Shrinker, Size, dimensions};
+use crate::{Case, Done};
+
+/// So many smaller cases are tried from each one.
+const TRIES: u64 = 60;
+/// So many steps aside are taken when none of them will do.
+const ASIDE: u64 = 6;
+/// So many rounds without a smaller finding end the search.
+const IN_VAIN: u64 = 60;
+/// The most faults and operations that still make a short story.
+pub(super) const FAULTS: usize = 5;
+const OPERATIONS: usize = 15;
+
+impl Size {
+    /// Whether it can be told in a few lines.
+    pub(super) fn is_short(&self) -> bool {
+        self.faults <= FAULTS && self.operations <= OPERATIONS
+    }
+}
+
+impl Shrinker<'_> {
+    /// Goes on until the finding is short, or many rounds brought nothing. No fault gets longer than the
+    /// longest of its kind in the `original`: that might be more than the target has promised to stand.
+    pub(super) fn shake(&mut self, original: &Case) {
+        let (mut smallest, mut size) = (self.best.clone(), self.size());
+        if !size.is_short() {
+            let run = self.crew.simulate(&self.best);
+            let timed = dimensions::untied(&self.best.schedule, &run.events, |_| true);
+            self.crew.recycle(run);
+            self.attempt(|case| case.schedule = timed);
+        }
+        let mut in_vain = 0;
+        while !size.is_short() && in_vain < IN_VAIN && !self.over() {
+            in_vain += 1;
+            let done = self.crew.operations(&self.best);
+            if !self.step(original, |case, seed| smaller(case, &size, &done, seed)) {
+                (0..ASIDE).for_each(|_| _ = self.step(original, |_, _| {}));
+                continue;
+            }
+            self.faults();
+            self.sorts_of_operations();
+            let found = self.size();
+            if found.weight() < size.weight() {
+                (smallest, size, in_vain) = (self.best.clone(), found, 0);
+            }
+        }
+        self.best = smallest;
+    }
+
+    /// Takes the first of some cases that are changed so, and nudged.
+    fn step(&mut self, original: &Case, change: impl Fn(&mut Case, Seed)) -> bool {
+        self.steps += 1;
+        let (base, step) = (self.best.clone(), Seed(self.steps).derive("shake"));
+        let mut candidates = (0..TRIES).map(|number| {
+            let (mut case, seed) = (base.clone(), |part| Seed(step.decide(&[number, part]).bits()));
+            change(&mut case, seed(0));
+            (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
+            if number % 2 == 1 {
+                other_delays(&mut case, seed(4));
+            }
+            if number % 4 >= 2 {
+                other_link(&mut case, original, seed(5));
+            }
+            case.schedule.sort_by_key(|timed| (timed.at, timed.number));
+            case
+        });
+        self.take_first(&mut candidates).is_some()
+    }
+}
+
+/// Leaves out some of what there is too much of.
+fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
+    let below = |key: u64, bound: usize| seed.decide(&[key]).below(bound.max(1) as u64) as usize;
+    let faults = case.schedule.len();
+    if faults > FAULTS && (size.operations <= OPERATIONS || below(0, 2) == 0) {
+        let gone = case.schedule.remove(below(1, faults));
+        let other = &mut case.schedule[below(2, faults - 1)];
+        if let Some(both) = dimensions::joined(other, &gone) {
+            *other = both;
+        }
+        return;
+    }
+    let count = seed.decide(&[3]).log_uniform(1.0, (done.len() as f64 * 0.9).max(1.0)) as usize;
+    // What comes first often does no more than get the target somewhere.
+    let from = if below(4, 2) == 0 { 0 } else { below(5, done.len()) };
+    done.iter().skip(from).take(count).for_each(|done| leave_out(case, done));
+    if let Some(target) = case.scenario.target.with_less(1 + below(6, done.len().saturating_sub(count)) as u64) {
+        case.scenario.target = target;
+    }
+}
+
+/// Moves the beginning of a fault, its end, both, or all that comes from then on.
+fn nudge(case: &mut Case, original: &Case, seed: Seed) {
+    let Some(one) = seed.decide(&[0]).pick(&case.schedule).cloned() else { return };
+    let by = Duration::from_millis(seed.decide(&[1]).log_uniform(1.0, 1_000.0) as u64);
+    let moved = |time: Duration| if seed.decide(&[2]).chance(0.5) { time + by } else { time.saturating_sub(by) };
+    let how = seed.decide(&[3]).below(5);
+    let since = |moment: Duration, time: Duration| if time >= moment { moved(time) } else { time };
+    for timed in &mut case.schedule {
+        let (at, end) = match how {
+            0 => (since(one.at, timed.at), since(one.at, timed.end())),
+            1 => (since(one.end(), timed.at), since(one.end(), timed.end())),
+            _ if timed.number != one.number => continue,
+            2 => (moved(timed.at), timed.end()),
+            3 => (timed.at, moved(timed.end())),
+            _ => (moved(timed.at), moved(timed.end())),
+        };
+        let alike = |other: &&Timed| other.fault.kind() == timed.fault.kind();
+        let longest = original.schedule.iter().filter(alike).map(|other| other.lasts).fold(timed.lasts, Duration::max);
+        (timed.at, timed.lasts) = (at, end.saturating_sub(at).min(longest).max(Duration::from_millis(1)));
+    }
+    let end = case.schedule.iter().map(Timed::end).max().unwrap_or_default();
+    let end = Duration::from_millis(end.as_millis() as u64 + 1);
+    case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
+}
+
+/// Makes delays a little longer or shorter, none longer than the longest: fewer steps may lead as far.
+fn other_delays(case: &mut Case, seed: Seed) {
+    let delays = case.schedule.iter_mut().filter_map(|timed| match &mut timed.fault {
+        Fault::Links { harm: LinkHarm::Delay { by, .. }, .. } => Some(by),
+        _ => None,
+    });
+    let delays: Vec<&mut Duration> = delays.collect();
+    let longest = delays.iter().map(|by| **by).max().unwrap_or_default();
+    for (by, key) in delays.into_iter().zip(0..) {
+        let millis = by.as_secs_f64() * 1e3 * seed.decide(&[key]).log_uniform(0.7, 1.4);
+        *by = Duration::from_millis(millis.ceil() as u64).min(longest);
+    }
+}
+
+/// Has a fault spare one of its links, or hit one more that the `original` harms in the same way: then it may do the
+/// work of another fault.
+fn other_link(case: &mut Case, original: &Case, seed: Seed) {
+    let hosts = case.scenario.host_names();
+    let at = seed.decide(&[0]).below(case.schedule.len().max(1) as u64) as usize;
+    let Some(Timed { fault: Fault::Links { grudge: Grudge::Links { links, .. }, harm, .. }, .. }) =
+        case.schedule.get_mut(at)
+    else {
+        return;
+    };
+    let alike = original.schedule.iter().filter_map(|timed| match &timed.fault {
+        Fault::Links { grudge: Grudge::Links { links, .. }, harm: other, .. } if other == harm => Some(links),
+        _ => None,
+    });
+    let known: Vec<_> =
+        alike.flatten().chain(&*links).filter(|(a, b)| hosts.contains(a) && hosts.contains(b)).collect();
+    let Some(link) = seed.decide(&[1]).pick(&known).map(|link| (*link).clone()) else { return };
+    match links.iter().position(|other| *other == link) {
+        Some(at) if links.len() > 1 => drop(links.remove(at)),
+        Some(_) => {}
+        None => links.push(link),
+    }
+}

@@ -1,0 +1,285 @@
+//! Runs that end badly: a node's code panics, nobody ever answers, nodes don't answer any more.
+//! Each is found, shrunk and counted; a harness that fails is no finding.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use duress_checkers::wgl::Limit;
+use duress_checkers::{Budget, Class, Judge, Report, Run, Settings};
+use duress_core::history::{Function, Op, Outcome, Process, Value};
+use duress_core::plugin::Plugs;
+use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
+use duress_scenario::Scenario;
+use duress_sim::{Done, Service, SimRun, Typed, World};
+use duress_target_api::client::{self, Answer, Disposition, Policy};
+use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, Role, Status};
+use duress_workload_api::{FinalOp, Generator, Next, Slot};
+
+/// What is wrong with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Flaw {
+    None,
+    /// Panics at the request with this number.
+    Panics(u32),
+    /// Never answers.
+    Silent,
+    /// Answers so many requests, and then no more.
+    Deaf(u32),
+    /// The harness itself fails.
+    Harness,
+}
+
+/// A node that answers every request, to a point.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Toy {
+    flaw: Flaw,
+    me: NodeId,
+    asked: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+struct Done1;
+
+impl Answer for Done1 {
+    fn disposition(&self) -> Disposition {
+        Disposition::Ok
+    }
+}
+
+impl Machine for Toy {
+    type Config = Flaw;
+    type Message = ();
+    type Record = ();
+    type Timer = ();
+    type Request = ();
+    type Response = Done1;
+
+    fn new(flaw: &Flaw, me: NodeId) -> Toy {
+        Toy { flaw: *flaw, me, asked: 0 }
+    }
+
+    fn step(&mut self, input: Input<Toy>, now: Reading, effects: &mut Effects<Toy>) {
+        match input {
+            Input::Started { .. } => effects.observe(Observation::Status(self.status(now))),
+            Input::Request { id, .. } => {
+                self.asked += 1;
+                match self.flaw {
+                    Flaw::Panics(at) => assert!(self.asked < at, "request {at} is too much"),
+                    Flaw::Silent => return,
+                    Flaw::Deaf(after) if self.asked > after && self.me == NodeId(1) => return,
+                    _ => {}
+                }
+                effects.respond(id, Done1);
+            }
+            _ => {}
+        }
+    }
+
+    fn status(&self, _: Reading) -> Status {
+        Status { role: Role::Replica, term: 0, leader: None, commit_index: 0, digest: 0 }
+    }
+}
+
+#[derive(Clone)]
+struct Clients;
+
+impl Service<Toy> for Clients {
+    fn request(&self, _: Process, _: u64, _: &Op) -> Option<()> {
+        Some(())
+    }
+
+    fn completion(&self, _: &Op, outcome: client::Outcome<Done1>) -> Done {
+        let outcome = match outcome {
+            client::Outcome::Ok { .. } => Outcome::Ok,
+            client::Outcome::Failed { .. } => Outcome::Fail,
+            client::Outcome::Unknown { .. } => Outcome::Info,
+        };
+        let error = (outcome != Outcome::Ok).then(|| "timeout".into());
+        Done { outcome, result: Value::Nil, error, node: None, term: None }
+    }
+
+    fn policy(&self) -> Policy {
+        Policy {
+            timeout: Duration::from_millis(500),
+            attempt_timeout: Duration::from_millis(200),
+            max_attempts: 5,
+            backoff: Duration::from_millis(20),
+            exactly_once: true,
+            roam: false,
+        }
+    }
+
+    fn sticky(&self) -> bool {
+        false
+    }
+
+    fn has_log(&self) -> bool {
+        false
+    }
+}
+
+/// One write after the other.
+struct Writes {
+    left: u32,
+    harness: bool,
+}
+
+impl Generator for Writes {
+    fn next(&mut self, _: Slot, _: Duration) -> Next {
+        assert!(!self.harness, "the harness is out of order");
+        let Some(left) = self.left.checked_sub(1) else { return Next::Done };
+        self.left = left;
+        Next::Op(Op::on(Function::Write, "x", i64::from(left)))
+    }
+
+    fn completed(&mut self, _: Slot, _: &duress_core::history::Completion, _: Duration) {}
+
+    fn finale(&self) -> Vec<FinalOp> {
+        Vec::new()
+    }
+}
+
+struct Toys {
+    world: World,
+    fleet: Typed<Toy, Clients>,
+    flaw: Flaw,
+}
+
+impl Toys {
+    fn run(&mut self, case: &Case, done: &mut Vec<duress_hunt::Done>) -> SimRun {
+        let plan = case.plan(Duration::from_millis(500));
+        let writes = Writes { left: 20, harness: self.flaw == Flaw::Harness };
+        let mut generator = duress_hunt::Selected::new(writes, &case.operations, plan.course.concurrency).noting(done);
+        self.world.run(&mut self.fleet, &plan, &mut generator)
+    }
+}
+
+impl Simulator for Toys {
+    fn simulate(&mut self, case: &Case) -> SimRun {
+        self.run(case, &mut Vec::new())
+    }
+
+    fn operations(&mut self, case: &Case) -> Vec<duress_hunt::Done> {
+        let mut done = Vec::new();
+        self.run(case, &mut done);
+        done
+    }
+
+    fn traced(&mut self, case: &Case, _: &mut dyn FnMut(Step)) -> SimRun {
+        self.simulate(case)
+    }
+
+    fn recycle(&mut self, run: SimRun) {
+        self.world.recycle(run);
+    }
+
+    fn checkers(&self, _: &Scenario) -> Vec<Box<dyn Judge>> {
+        Vec::new()
+    }
+}
+
+fn scenario() -> Scenario {
+    let text = "target: {kind: quorum, nodes: 3}\nworkload: {kind: register, concurrency: 3}\ntime: 2s\nseed: 1\n";
+    let plugs = Plugs {
+        targets: duress_kv::target::TARGETS,
+        workloads: duress_standard_workloads::plugs(),
+        judges: duress_checkers::plugs(),
+    };
+    Scenario::parse(text, "toy", &[], &plugs).unwrap()
+}
+
+fn hunted(flaw: Flaw, runs: u64) -> Hunted {
+    let make =
+        || -> Box<dyn Simulator> { Box::new(Toys { world: World::new(), fleet: Typed::new(flaw, Clients), flaw }) };
+    let options =
+        Options { runs: Some(runs), time: None, jobs: 2, keep_going: true, base: 1, extras: Extras::default() };
+    let progress = Progress::default();
+    let hunted = hunt(&scenario(), &options, &make, &progress).unwrap();
+    assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.runs);
+    for (property, found) in &hunted.findings {
+        let case = duress_hunt::case(&scenario(), &options, found.seed);
+        let shrunk = shrink(&scenario(), &case, property, &make, 2, Duration::from_secs(20)).expect("it shows again");
+        assert!(shrunk.complete, "it did not end by itself");
+        assert!(
+            shrunk.after.faults == 0 && shrunk.after.operations <= 2 && shrunk.after.chance == 0,
+            "{:?}",
+            shrunk.after
+        );
+        assert_eq!(shrunk.violation.property, *property);
+    }
+    hunted
+}
+
+#[test]
+fn a_sound_target_is_clean() {
+    let hunted = hunted(Flaw::None, 30);
+    assert_eq!((hunted.runs, hunted.clean(), hunted.findings.len()), (30, 30, 0));
+}
+
+#[test]
+fn a_panic_names_its_node_and_says_why() {
+    let hunted = hunted(Flaw::Panics(3), 10);
+    let found = &hunted.findings[&Property::Panic];
+    assert_eq!(found.count, 10);
+    let summary = &found.violation.summary;
+    assert!(summary.starts_with('n') && summary.ends_with(" panicked: request 3 is too much"), "{summary}");
+    assert_eq!(hunted.broken, None);
+}
+
+#[test]
+fn a_target_that_never_serves_is_unavailable() {
+    let hunted = hunted(Flaw::Silent, 5);
+    let found = &hunted.findings[&Property::Unavailable];
+    assert!(found.violation.summary.starts_with("No client got an answer"), "{}", found.violation.summary);
+}
+
+#[test]
+fn a_target_that_stops_serving_is_unavailable_and_named() {
+    let hunted = hunted(Flaw::Deaf(1), 5);
+    let violation = &hunted.findings[&Property::Unavailable].violation;
+    assert!(violation.summary.contains("n2 did not serve again"), "{}", violation.summary);
+    assert!(violation.explanation.iter().any(|line| line.starts_with("n2: ")), "{violation:?}");
+}
+
+#[test]
+fn a_harness_that_fails_is_no_finding() {
+    let hunted = hunted(Flaw::Harness, 1_000);
+    assert!(hunted.findings.is_empty(), "{:?}", hunted.findings.keys());
+    let (_, said) = hunted.broken.expect("it is known");
+    assert_eq!(said, "the harness is out of order");
+    assert!(hunted.runs < 1_000, "and the hunt ended");
+}
+
+/// Meets a limit so often, as any search meets that of time whose process is stopped for a while.
+struct KeptWaiting(Limit, AtomicU32);
+
+impl Judge for KeptWaiting {
+    fn name(&self) -> &'static str {
+        "kept-waiting"
+    }
+
+    fn about(&self) -> &'static str {
+        "nothing"
+    }
+
+    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+        if self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err() {
+            return Report::valid(self.name(), "In time.");
+        }
+        let mut report = Report::unknown(self.name(), Class::Inconclusive, "Given up.");
+        report.give_up(self.0);
+        report
+    }
+}
+
+#[test]
+fn a_search_that_ran_out_of_time_is_tried_once_more() {
+    let mut toys = Toys { world: World::new(), fleet: Typed::new(Flaw::None, Clients), flaw: Flaw::None };
+    let run = toys.simulate(&Case::of(&scenario()));
+    let unknown = |limit: Limit, times: u32| {
+        duress_hunt::judge(&run, &[Box::new(KeptWaiting(limit, times.into()))], &Budget::default()).unknown
+    };
+    assert_eq!(unknown(Limit::Time, 1), None);
+    assert_eq!(unknown(Limit::Time, 2).as_deref(), Some("Given up."));
+    assert_eq!(unknown(Limit::Memory, 1).as_deref(), Some("Given up."));
+}

@@ -1,0 +1,5 @@
+//! Integration tests of hunting, shrinking and repro files.
+
+mod abnormal_runs;
+mod malformed_repro;
+mod repro;
