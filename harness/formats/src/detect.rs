@@ -2,7 +2,7 @@
 
 use duress_core::history::Format;
 
-use crate::readers::{calls, csv, jepsen_log, sessions};
+use crate::readers::{calls, csv, intervals, jepsen_log, sessions};
 use crate::record::{self, Field};
 
 /// How much of a text's beginning is looked at, in bytes.
@@ -67,7 +67,7 @@ fn by_first_line(text: &[u8]) -> Option<Format> {
         _ if sessions::format_of(line).is_some() => sessions::format_of(line),
         _ if line.starts_with("w(") || line.starts_with("r(") => Some(Format::Plume),
         _ if csv::heading(line).is_some() || csv::declared_separator(line).is_some() => Some(Format::Csv),
-        _ if csv::is_interval(line) && !jepsen_log::is_marked(text) => Some(Format::Intervals),
+        _ if intervals::is_interval(line) && !jepsen_log::is_marked(text) => Some(Format::Intervals),
         _ => None,
     }
 }

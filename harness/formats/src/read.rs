@@ -7,7 +7,7 @@ use duress_core::history::{Conventions, Format, Imported};
 use crate::error::ReadError;
 use crate::input::open;
 use crate::input::source::Source;
-use crate::readers::{calls, csv, events, jepsen_log, op_map, sessions};
+use crate::readers::{calls, csv, events, intervals, jepsen_log, op_map, sessions};
 use crate::{Options, Order, conventions, detect, fast_path, pairing};
 
 /// Reads a history. It may have no operations at all; then nothing can be said of it.
@@ -62,7 +62,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
             op_map::read(&mut source, op_map::Syntax::Edn, &options.columns, &mut pairing)?;
         }
         Format::Csv => csv::read(&mut source, &options.columns, &mut pairing)?,
-        Format::Intervals => csv::intervals(&mut source, &mut pairing)?,
+        Format::Intervals => intervals::read(&mut source, &mut pairing)?,
         Format::Calls => calls::read(&mut source, &mut pairing)?,
         Format::JepsenLog => jepsen_log::read(&mut source, jepsen_log::Columns::Marked, &mut pairing)?,
         Format::HistoryText => jepsen_log::read(&mut source, jepsen_log::Columns::Bare, &mut pairing)?,

@@ -5,9 +5,8 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use duress_checkers::{Budget, Results, Verdict};
-use duress_core::history::{Failed, NilRead, Operation};
-use duress_formats::compact::Compact;
-use duress_formats::{Format, Imported, Name, Remark};
+use duress_core::history::packed::Compact;
+use duress_core::history::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
 
 use crate::terminal::{self, Options};
 use crate::timeline::{self, Timeline};

@@ -3,11 +3,11 @@
 //! Lines are as long as it takes to read them, not to scale: what is far apart in time stands closer together.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Write;
 
 use duress_core::history::{Host, Time};
+use maud::{Markup, html};
 
-use crate::html::Escaped;
+use crate::markup::{finish, px};
 
 /// No diagram has more messages and points: beyond that nobody sees anything.
 const MOST: usize = 260;
@@ -19,10 +19,9 @@ const TEXT: f64 = 14.0;
 const TOP: f64 = 44.0;
 
 /// For a diagram in a file of its own; a page has these styles itself.
-const STYLE: &str = "<style>text{font:12px system-ui,sans-serif;fill:#1a1a1a}.node{font-weight:600}.rail{stroke:#999}\
+const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1a1a1a}.node{font-weight:600}.rail{stroke:#999}\
 .message{stroke:#0b6e99;fill:none}.lost{stroke:#c2410c;stroke-dasharray:5 4}.point{fill:#1a1a1a}.label{fill:#0b6e99}\
-.label,.what{paint-order:stroke;stroke:#fff;stroke-width:3px}.note{fill:#444}.fault{fill:#c2410c;font-weight:600}</style>\
-<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>";
+.label,.what{paint-order:stroke;stroke:#fff;stroke-width:3px}.note{fill:#444}.fault{fill:#c2410c;font-weight:600}";
 
 /// What happened between nodes.
 #[derive(Clone, Debug, Default)]
@@ -103,85 +102,91 @@ impl Diagram {
         let notes: Vec<_> = self.notes.iter().filter(|note| within(note.0)).collect();
         let scale = Scale::of(&arrows, &points, &notes, to);
         let (width, height) = (NOTES + COLUMN * self.nodes.len() as f64 + 20.0, scale.end + 30.0);
-        let mut svg = format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"messages\" width=\"{width:.0}\" height=\"{height:.0}\" \
-             viewBox=\"0 0 {width:.0} {height:.0}\" role=\"img\" aria-label=\"Messages between nodes, time downwards\">\n{}\
-             <defs><marker id=\"head\" viewBox=\"0 0 8 8\" refX=\"8\" refY=\"4\" markerWidth=\"7\" markerHeight=\"7\" \
-             orient=\"auto\"><path d=\"M0 0 L8 4 L0 8 z\" fill=\"#0b6e99\"/></marker></defs>\n",
-            if alone { STYLE } else { "" }
-        );
-        let x = |node: usize| NOTES + COLUMN * (node as f64 + 0.5);
-        for (at, node) in self.nodes.iter().enumerate() {
-            let _ = writeln!(
-                svg,
-                "<text class=\"node\" x=\"{0:.0}\" y=\"18\" text-anchor=\"middle\">{1}</text>\
-                 <line class=\"rail\" x1=\"{0:.0}\" x2=\"{0:.0}\" y1=\"26\" y2=\"{2:.0}\"/>",
-                x(at),
-                Escaped(node),
-                scale.end + 16.0
-            );
-        }
-        if left_out > 0 {
-            let _ = writeln!(
-                svg,
-                "<text class=\"note\" x=\"4\" y=\"32\">{left_out} messages and events before are not drawn</text>"
-            );
-        }
-        arrows.iter().for_each(|arrow| draw(&mut svg, arrow, &x, &scale));
-        for (at, node, text) in points {
-            let (x, y) = (x(*node), scale.at(*at));
-            let _ = writeln!(
-                svg,
-                "<g><title>{at:.6} {full}</title><circle class=\"point\" cx=\"{x:.0}\" cy=\"{y:.1}\" r=\"3\"/>\
-                 <text class=\"what\" x=\"{:.0}\" y=\"{:.1}\">{}</text></g>",
-                x + 6.0,
-                y + 4.0,
-                Escaped(&short(text, 24)),
-                full = Escaped(text),
-            );
-        }
-        let mut last = TOP - TEXT;
-        for (at, text) in notes {
-            // Several at the same moment stand below each other.
-            last = scale.at(*at).max(last + TEXT);
-            let class = if text.starts_with("FAULT") || text.starts_with("healed") { "fault" } else { "note" };
-            let _ = writeln!(
-                svg,
-                "<text class=\"{class}\" x=\"4\" y=\"{:.1}\"><title>{}</title>{at} {}</text>",
-                last + 4.0,
-                Escaped(text),
-                Escaped(&short(text, 48))
-            );
-        }
-        svg.push_str("</svg>\n");
-        svg
+        let (width, height) = (px(width), px(height));
+        // One item per line keeps diffs of stored diagrams readable.
+        finish(html! {
+            svg xmlns="http://www.w3.org/2000/svg" class="messages" width=(width) height=(height)
+                viewBox={ "0 0 " (width) " " (height) } role="img" aria-label="Messages between nodes, time downwards"
+            {
+                "\n"
+                @if alone { style { (STYLE) } rect width="100%" height="100%" fill="#fff" {} }
+                defs {
+                    marker #head viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto" {
+                        path d="M0 0 L8 4 L0 8 z" fill="#0b6e99" {}
+                    }
+                }
+                "\n"
+                @for (index, node) in self.nodes.iter().enumerate() {
+                    @let x = px(node_x(index));
+                    text.node x=(x) y="18" text-anchor="middle" { (node) }
+                    line.rail x1=(x) x2=(x) y1="26" y2=(px(scale.end + 16.0)) {} "\n"
+                }
+                @if left_out > 0 {
+                    text.note x="4" y="32" { (left_out) " messages and events before are not drawn" } "\n"
+                }
+                @for arrow in arrows { (draw_arrow(arrow, &scale)) "\n" }
+                @for point in points { (draw_point(point, &scale)) "\n" }
+                (draw_notes(&notes, &scale))
+            }
+            "\n"
+        })
     }
 }
 
-fn draw(svg: &mut String, arrow: &Arrow, x: &dyn Fn(usize) -> f64, scale: &Scale) {
-    let (from, y1) = (x(arrow.from), scale.at(arrow.sent));
-    let half_way = (from + x(arrow.to)) / 2.0;
+fn node_x(node: usize) -> f64 {
+    NOTES + COLUMN * (node as f64 + 0.5)
+}
+
+/// A coordinate on the time axis, rounded to a tenth of a pixel.
+fn tenths(coordinate: f64) -> String {
+    format!("{coordinate:.1}")
+}
+
+fn draw_point((time, node, text): &(Time, usize, String), scale: &Scale) -> Markup {
+    let (x, y) = (node_x(*node), scale.at(*time));
+    html! {
+        g {
+            title { (format_args!("{time:.6} {text}")) }
+            circle.point cx=(px(x)) cy=(tenths(y)) r="3" {}
+            text.what x=(px(x + 6.0)) y=(tenths(y + 4.0)) { (short(text, 24)) }
+        }
+    }
+}
+
+fn draw_notes(notes: &[&(Time, String)], scale: &Scale) -> Markup {
+    let mut y = TOP - TEXT;
+    let mut draw = |(time, text): &(Time, String)| {
+        // Simultaneous notes are stacked.
+        y = scale.at(*time).max(y + TEXT);
+        let class = if text.starts_with("FAULT") || text.starts_with("healed") { "fault" } else { "note" };
+        html! { text class=(class) x="4" y=(tenths(y + 4.0)) { title { (text) } (time) " " (short(text, 48)) } }
+    };
+    html! { @for note in notes { (draw(note)) "\n" } }
+}
+
+fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
+    let (from, y1) = (node_x(arrow.from), scale.at(arrow.sent));
+    let half_way = (from + node_x(arrow.to)) / 2.0;
     let (to, y2, class, end) = match arrow.received {
-        Some(at) if at <= scale.last => (x(arrow.to), scale.at(at), "message", " marker-end=\"url(#head)\""),
+        Some(at) if at <= scale.last => (node_x(arrow.to), scale.at(at), "message", Some("url(#head)")),
         // Still on its way.
-        Some(_) => (half_way, y1 + 8.0, "message", ""),
-        None => (half_way, y1 + 8.0, "message lost", ""),
+        Some(_) => (half_way, y1 + 8.0, "message", None),
+        None => (half_way, y1 + 8.0, "message lost", None),
     };
     let took = arrow.received.map_or("is not seen to arrive".into(), |at| format!("arrives {at:.6}"));
     // Where all messages are of one type, a field `say` has what tells them apart.
     let what = arrow.text.split_once("say: ").map_or(&*arrow.text, |(_, what)| what);
     let label = short(what.split(['{', '(', ',', ' ']).next().unwrap_or_default(), 22);
     let cross = if arrow.received.is_none() { " ✗" } else { "" };
-    let _ = writeln!(
-        svg,
-        "<g><title>{:.6} {}, {took}</title><line class=\"{class}\" x1=\"{from:.0}\" y1=\"{y1:.1}\" x2=\"{to:.0}\" y2=\"{y2:.1}\"{end}/>\
-         <text class=\"label\" x=\"{:.0}\" y=\"{:.1}\" text-anchor=\"middle\">{}{cross}</text></g>",
-        arrow.sent,
-        Escaped(&arrow.text),
-        from + (to - from) * 0.5,
-        (y1 + y2) / 2.0 - 2.0,
-        Escaped(&label)
-    );
+    html! {
+        g {
+            title { (format_args!("{:.6} {}, {took}", arrow.sent, arrow.text)) }
+            line class=(class) x1=(px(from)) y1=(tenths(y1)) x2=(px(to)) y2=(tenths(y2)) marker-end=[end] {}
+            text.label x=(px(from + (to - from) * 0.5)) y=(tenths((y1 + y2) / 2.0 - 2.0)) text-anchor="middle" {
+                (label) (cross)
+            }
+        }
+    }
 }
 
 fn short(text: &str, most: usize) -> String {

@@ -8,9 +8,9 @@
 pub mod checked;
 pub mod ci;
 pub mod diagram;
-mod graph;
 pub mod html;
 pub mod logs;
+mod markup;
 pub mod perfetto;
 pub mod terminal;
 pub mod text;

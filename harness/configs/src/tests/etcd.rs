@@ -59,9 +59,10 @@ const ENVIRONMENT_CASES: &[&str] = &[
     "DAEMON_ARGS=--name=a",
 ];
 
+#[duress_testkit::requires("etcd")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
-    let Some(etcd) = installed("etcd") else { return };
+    let etcd = installed("etcd");
     let mut disagreements = Vec::new();
     for (base, cases, script) in [
         (YAML_BASE, YAML_CASES, "exec \"$0\" --config-file \"$1\""),

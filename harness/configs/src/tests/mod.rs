@@ -60,17 +60,14 @@ fn value<'a>(analysis: &'a Analysis, key: &str) -> Option<&'a str> {
     analysis.settings.get(key).map(|setting| setting.value.as_str())
 }
 
-/// Finds a program or file of a real product. Without it the test is skipped, except in CI.
-fn installed(name: &str) -> Option<PathBuf> {
+/// Finds a program or file of a real product.
+fn installed(name: &str) -> PathBuf {
     let postgresql = Path::new("/usr/lib/postgresql").read_dir().into_iter().flatten().flatten();
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let directories = std::env::split_paths(&search_path).chain(postgresql.map(|version| version.path().join("bin")));
+    let directories = directories.chain(["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from));
     let found = directories.map(|directory| directory.join(name)).find(|path| path.is_file());
-    if found.is_none() {
-        assert!(std::env::var_os("CI").is_none(), "CI must have {name}");
-        eprintln!("SKIPPED: {name} is not installed");
-    }
-    found
+    found.unwrap_or_else(|| panic!("{name} is not installed"))
 }
 
 /// A loopback address that is unique to this process and to `index`, which is below 4.

@@ -96,9 +96,10 @@ const CASES: &[(&str, &[&str])] = &[
     ),
 ];
 
+#[duress_testkit::requires("postgres|/usr/lib/postgresql/*/bin/postgres")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
-    let Some(postgres) = installed("postgres") else { return };
+    let postgres = installed("postgres");
     let mut disagreements = Vec::new();
     for (parameter, text) in CASES.iter().flat_map(|(parameter, texts)| texts.iter().map(move |text| (parameter, text)))
     {
@@ -116,9 +117,10 @@ fn effective_values_and_rejections_match_the_server() {
     assert_agreement(&disagreements);
 }
 
+#[duress_testkit::requires("postgres|/usr/lib/postgresql/*/bin/postgres")]
 #[test]
 fn the_catalog_covers_every_parameter_of_the_server() {
-    let Some(postgres) = installed("postgres") else { return };
+    let postgres = installed("postgres");
     let output = Command::new(postgres).arg("--describe-config").output().unwrap();
     let table = String::from_utf8(output.stdout).unwrap();
     assert!(table.lines().count() > 200, "{table}");

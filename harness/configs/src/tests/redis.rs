@@ -80,9 +80,10 @@ fn query(files: &Files, command: &str) -> BTreeMap<String, String> {
     (0..length / 2).map(|_| (string(), string())).collect()
 }
 
+#[duress_testkit::requires("redis-server")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
-    let Some(program) = installed("redis-server") else { return };
+    let program = installed("redis-server");
     let mut disagreements = Vec::new();
     for text in SERVER_CASES {
         let files = Files::new("redis.conf", text);
@@ -109,9 +110,10 @@ fn effective_values_and_rejections_match_the_server() {
     assert_agreement(&disagreements);
 }
 
+#[duress_testkit::requires("redis-server")]
 #[test]
 fn the_catalog_accepts_every_default_of_the_server() {
-    let Some(program) = installed("redis-server") else { return };
+    let program = installed("redis-server");
     let files = Files::new("redis.conf", "");
     let _server = start(&program, &files, false).unwrap();
     let defaults = query(&files, "CONFIG GET *");
@@ -122,9 +124,10 @@ fn the_catalog_accepts_every_default_of_the_server() {
     assert!(!analysis.rejected(), "{:#?}", analysis.findings);
 }
 
+#[duress_testkit::requires("redis-server")]
 #[test]
 fn monitored_primaries_and_rejections_match_sentinel() {
-    let Some(program) = installed("redis-server") else { return };
+    let program = installed("redis-server");
     let mut disagreements = Vec::new();
     for text in SENTINEL_CASES {
         let files = Files::new("sentinel.conf", &text.replace("$HOST", &loopback(1).to_string()));

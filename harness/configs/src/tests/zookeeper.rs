@@ -47,9 +47,10 @@ const CASES: &[&str] = &[
 
 const ENSEMBLE: &str = "$DATA\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4";
 
+#[duress_testkit::requires("java", "/usr/share/java/zookeeper.jar")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
-    let (Some(java), Some(jar)) = (installed("java"), installed("/usr/share/java/zookeeper.jar")) else { return };
+    let (java, jar) = (installed("java"), installed("/usr/share/java/zookeeper.jar"));
     let expand = |text: &str| text.replace("$ENSEMBLE", ENSEMBLE).replace("$DATA", "dataDir=$DIR");
     let cases: Vec<_> =
         CASES.iter().map(|text| Files::new("zoo.cfg", &format!("{}\n==> myid\n1", expand(text)))).collect();

@@ -5,8 +5,7 @@
 //! what a text means, and tests compare the two. [`compact::read`](super::compact::read) combines them.
 
 mod block;
-mod columns;
-mod feed;
+mod jepsen_log;
 mod numbering;
 mod pairs;
 mod plume;
@@ -14,6 +13,7 @@ mod scan;
 #[cfg(test)]
 mod tests;
 mod txns;
+mod workers;
 
 use std::io::Read;
 
@@ -21,10 +21,10 @@ use duress_core::history::packed::{Counts, Entries, Form};
 use duress_core::history::{Format, Imported, transactions};
 
 use self::block::Block;
-use self::feed::Feed;
 use self::pairs::Pairs;
 use self::plume::Plume;
 use self::txns::{OfTransactions, Transactions};
+use self::workers::Feed;
 use crate::conventions::Stated;
 use crate::error::ReadError;
 use crate::{Columns, Keys, Options, Order, detect};

@@ -5,7 +5,7 @@ use duress_core::history::{Format, Imported, Outcome};
 
 use super::Parsed;
 use super::block::{Block, Lines, Together};
-use super::columns::Columns;
+use super::jepsen_log::Columns;
 use super::numbering::Numbering;
 use super::scan::{Layout, Line, NIL, Said, Scanned, Scanner};
 use crate::pairing::Kind;

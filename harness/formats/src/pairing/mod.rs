@@ -1,73 +1,28 @@
 //! Puts invocations and completions together as they are read.
 
 mod completion;
+mod entry;
+mod finish;
 mod keys;
 pub(crate) mod order;
 pub(crate) mod processes;
+mod records;
 mod unused_columns;
 
 use std::collections::BTreeMap;
 
 use duress_core::history::conventions::{only_gives, repeats};
 use duress_core::history::syntax::quote;
-use duress_core::history::{
-    Account, Client, Conventions, Event, Format, Function, Host, Imported, Moment, NemesisEntry, Op, Operation,
-    Outcome, Process, Value,
-};
+use duress_core::history::{Account, Event, Function, Moment, NemesisEntry, Op, Operation, Outcome, Process, Value};
 use smol_str::SmolStr;
 
-use self::completion::Settled;
+pub(crate) use self::entry::{Entry, Kind};
+pub(crate) use self::finish::order_by_time;
 use self::processes::{Parties, Who};
 use self::unused_columns::UnusedColumns;
 use crate::error::{Place, ReadError};
-use crate::record::Record;
+use crate::json_keys;
 use crate::timestamp::{Fineness, Stamp};
-use crate::{Options, Order, json_keys};
-
-/// What an entry is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Invoke,
-    Complete(Outcome),
-}
-
-impl Kind {
-    pub(crate) fn named(name: &str) -> Option<Kind> {
-        match name {
-            "invoke" => Some(Kind::Invoke),
-            "ok" => Some(Kind::Complete(Outcome::Ok)),
-            "fail" => Some(Kind::Complete(Outcome::Fail)),
-            "info" => Some(Kind::Complete(Outcome::Info)),
-            _ => None,
-        }
-    }
-}
-
-/// An invocation or completion, as read.
-#[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    pub(crate) kind: Kind,
-    pub(crate) who: Who,
-    pub(crate) function: Function,
-    pub(crate) key: Option<Value>,
-    pub(crate) value: Value,
-    pub(crate) error: Option<Value>,
-    pub(crate) time: Option<Stamp>,
-    /// `:index`, where there is one.
-    pub(crate) index: Option<i64>,
-    /// Where the client runs and whom it asks first: what only our own histories say, as the next three.
-    pub(crate) client: Option<Client>,
-    /// With which value the operation that is completed was invoked.
-    pub(crate) asked: Option<Value>,
-    /// The node that answered.
-    pub(crate) node: Option<Host>,
-    /// Its term.
-    pub(crate) term: Option<u64>,
-    /// When it took effect by the system's own account.
-    pub(crate) committed: Option<i64>,
-    /// It is marked as one of the last, after everything was healed.
-    pub(crate) is_final: bool,
-}
 
 /// How many operations of unnamed clients may be open at a time.
 const MAX_NAMELESS: usize = 4096;
@@ -394,81 +349,6 @@ impl Pairing {
         }
     }
 
-    /// Takes one whole operation. Those come in any order; their times tell it.
-    pub(crate) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
-        let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
-        for (name, value, _) in record.unused {
-            self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
-        }
-        let process = match Who::of(record.process) {
-            Who::Number(number) => Some(number),
-            Who::Named(name) => {
-                let (number, party) = self.parties.of(&name);
-                party.is_client = true;
-                Some(number)
-            }
-            Who::Nobody => None,
-        };
-        // Either may make the unit finer in which the other is counted.
-        if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
-            self.counted(time, at)?;
-        }
-        let call = self.counted(record.call, at)?;
-        let returned = record.returned.map(|time| self.counted(time, at)).transpose()?;
-        self.latest = self.latest.max(returned.unwrap_or(call));
-        self.names |= json_keys::has_some(&record.value) || json_keys::has_some(&record.result);
-        let moment = |time_ns| Moment { index: 0, time_ns: Some(time_ns), line: at.line };
-        let operation = Operation {
-            process: Process(process.unwrap_or_default()),
-            client: None,
-            op: Op { f: record.function, key: record.key, value: record.value },
-            result: (record.outcome == Outcome::Ok).then_some(record.result),
-            invoked: moment(call),
-            completed: returned.map(moment),
-            outcome: record.outcome,
-            error: record.error,
-            node: None,
-            term: None,
-            committed: None,
-        };
-        self.records.push((operation, column(at), process.is_some()));
-        Ok(())
-    }
-
-    /// Puts records in the order of their calls. What a process does while it is busy is taken as done by
-    /// another: many clients have several requests under way.
-    fn put_records(&mut self) {
-        let mut records = std::mem::take(&mut self.records);
-        records.sort_by_key(|(operation, ..)| (operation.invoked.time_ns, operation.completed.map(|end| end.time_ns)));
-        let mut busy: BTreeMap<Process, Option<i64>> = BTreeMap::new();
-        for (mut operation, column, named) in records {
-            let end = operation.completed.and_then(|end| end.time_ns).filter(|_| operation.outcome != Outcome::Info);
-            let free = match busy.get(&operation.process) {
-                Some(until) => until.is_some() && *until <= operation.invoked.time_ns,
-                None => true,
-            };
-            let at = self.operations.len();
-            if !named || !free {
-                self.nameless.push(at);
-                if named {
-                    let what = "operations begun while another of the same process was in progress, taken as a new \
-                                process's";
-                    self.account.remark(what, operation.invoked.line);
-                }
-            } else {
-                busy.insert(operation.process, end);
-            }
-            operation.invoked.index = self.entries;
-            operation.completed.iter_mut().for_each(|moment| moment.index = self.entries + 1);
-            self.entries += 2;
-            if let Some(result) = operation.result.as_ref().filter(|result| completion::matters(&operation, result)) {
-                self.answers.push((at as u32, result.clone()));
-            }
-            self.operations.push(operation);
-            self.columns.push((column, column));
-        }
-    }
-
     /// The open operation that an entry without a process completes, if there is just one.
     fn nameless_match(&mut self, entry: &Entry) -> Result<usize, String> {
         let of_function = |at: &&usize| self.operations[**at].op.f == entry.function;
@@ -589,130 +469,6 @@ impl Pairing {
         }
         Ok(())
     }
-
-    /// What was read; `end` is where the text ends.
-    pub(crate) fn finish(
-        mut self,
-        end: Place,
-        format: Format,
-        conventions: Conventions,
-        options: &Options,
-    ) -> Result<Imported, ReadError> {
-        // Our own say what their key is.
-        let keys = if format == Format::JsonLines { crate::Keys::Single } else { options.keys };
-        for (function, process, at) in std::mem::take(&mut self.crashes) {
-            if self.operations.iter().any(|operation| operation.op.f == function) {
-                return Err(self.not_invoked(process, at));
-            }
-            self.account.remark("infos of processes that had nothing in progress, left out", at.line);
-        }
-        self.columns.extend(self.uninvoked.iter().map(|_| (1, 1)));
-        self.operations.append(&mut self.uninvoked);
-        let is_records = !self.records.is_empty();
-        self.put_records();
-        self.put_before();
-        self.name_the_nameless().ok_or_else(|| end.error("there are no process numbers left"))?;
-        let names = self.parties.number(&mut self.operations);
-        self.account.names = names.ok_or_else(|| end.error("there are no process numbers left"))?;
-        let independent = keys::split(&mut self.operations, &self.columns, keys)?;
-        for (index, said) in std::mem::take(&mut self.answers) {
-            let operation = &mut self.operations[index as usize];
-            let place = Place {
-                line: operation.completed.unwrap_or(operation.invoked).line,
-                column: self.columns[index as usize].1 as usize,
-            };
-            let said = match keys::into_tuple(said.clone()) {
-                Ok((_, said)) if independent => said,
-                _ => said,
-            };
-            match completion::settle(operation, said).map_err(|message| place.error(message))? {
-                Settled::Plain => {}
-                Settled::Refused => {
-                    self.account.remark("answers of false, taken as operations that did not happen", place.line);
-                }
-            }
-        }
-        let missing_results =
-            || self.unused.missing_results(&self.operations, is_records).filter(|_| options.nil_read.is_none());
-        if let Some(message) = self.unused.missing_values(&self.operations, is_records).or_else(missing_results) {
-            let line = self.operations.first().map_or(1, |first| first.invoked.line);
-            return Err(Place { line, column: 1 }.error(message));
-        }
-        let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
-        if names && matches!(format, Format::Json | Format::Records) {
-            json_keys::unify(&mut operations);
-        }
-        // Of a text without line breaks only positions tell where something is.
-        let last = operations.iter().filter_map(|operation| operation.completed).map(|end| end.line).max();
-        let one_line = operations.len() > 1 && last == operations.first().map(|first| first.invoked.line);
-        let mut history =
-            Imported { format, conventions, operations, nemesis, entries, independent, events, truncated, account };
-        match options.order {
-            // Nothing else orders records.
-            _ if is_records => order_by_time(&mut history)?,
-            Order::Time => order_by_time(&mut history)?,
-            Order::Auto if self.backwards && format != Format::JsonLines => told_or_refused(&mut history)?,
-            Order::Auto | Order::Text => {}
-        }
-        if one_line {
-            for operation in &mut history.operations {
-                operation.invoked.line = 0;
-                operation.completed.iter_mut().for_each(|moment| moment.line = 0);
-            }
-        }
-        Ok(history)
-    }
-
-    /// Puts what began before the excerpt at its beginning.
-    fn put_before(&mut self) {
-        if self.before.is_empty() {
-            return;
-        }
-        let before = std::mem::take(&mut self.before);
-        let shift = before.len() as u64;
-        for operation in &mut self.operations {
-            operation.invoked.index += shift;
-            operation.completed.iter_mut().for_each(|moment| moment.index += shift);
-        }
-        self.nemesis.iter_mut().for_each(|entry| entry.at.index += shift);
-        self.account.final_from = self.account.final_from.map(|from| from + shift);
-        self.nameless.iter_mut().for_each(|at| *at += before.len());
-        self.answers.iter_mut().for_each(|(at, _)| *at += before.len() as u32);
-        self.entries += shift;
-        // They began no later than anything that is here.
-        let all = self.operations.iter().chain(before.iter().map(|(operation, _)| operation));
-        let earliest = all.flat_map(|o| [o.invoked.time_ns, o.completed.and_then(|end| end.time_ns)]).flatten().min();
-        let mut columns = Vec::with_capacity(before.len() + self.columns.len());
-        let mut operations = Vec::with_capacity(before.len() + self.operations.len());
-        for (index, (mut operation, column)) in (0..).zip(before) {
-            self.account.remark("operations that began before the excerpt", operation.invoked.line);
-            operation.invoked.index = index;
-            operation.invoked.time_ns = earliest;
-            operation.completed.iter_mut().for_each(|moment| moment.index += shift);
-            self.account.before.push(operation.process);
-            operations.push(operation);
-            columns.push(column);
-        }
-        self.account.before.sort_unstable();
-        operations.append(&mut self.operations);
-        columns.append(&mut self.columns);
-        (self.operations, self.columns) = (operations, columns);
-    }
-
-    /// Gives each operation of an unnamed client a process of its own.
-    fn name_the_nameless(&mut self) -> Option<()> {
-        if self.nameless.is_empty() {
-            return Some(());
-        }
-        // Those that have names are numbered later, behind these.
-        let numbers = self.operations.iter().map(|operation| operation.process.0);
-        let mut next = numbers.filter(|number| !self.parties.has(*number)).max().unwrap_or(0);
-        for at in &self.nameless {
-            next = next.checked_add(1)?;
-            self.operations[*at].process = Process(next);
-        }
-        Some(())
-    }
 }
 
 /// Counts times in a unit that is finer by this factor; `None` if one can't be counted so.
@@ -731,44 +487,6 @@ pub(crate) fn recount<'o>(
 
 fn too_far(time: Stamp, at: Place) -> ReadError {
     at.error(format!("the time {time} is too far from those of other lines"))
-}
-
-/// Puts a history into the order of its times.
-pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
-    let is = |operation: &Operation| (operation.process, operation.invoked.line);
-    let from = history.account.final_from;
-    let last = from.and_then(|from| history.operations.iter().find(|o| o.invoked.index >= from).map(is));
-    let unclear = order::by_time(&mut history.operations, &mut history.nemesis)
-        .map_err(|(line, message)| Place { line, column: 1 }.error(message))?;
-    for line in unclear {
-        let what = "moments at which several processes end one operation and begin the next: the times are too coarse \
-                    to tell their order, which is taken as if all had ended first";
-        history.account.remark(what, line);
-    }
-    let found = last.and_then(|last| history.operations.iter().find(|operation| is(operation) == last));
-    history.account.final_from = found.map(|operation| operation.invoked.index);
-    Ok(())
-}
-
-/// Refuses a history whose times contradict its text, and tells if they run back.
-fn told_or_refused(history: &mut Imported) -> Result<(), ReadError> {
-    match order::disorder(&history.operations) {
-        Some(found) if found.grave => Err(Place { line: found.lines.1, column: 1 }.error(format!(
-            "its time is {} before that of line {}: the times contradict the order of the text, as in logs of several \
-             clients one after the other. Say which is right: --order time, or --order text",
-            found.by, found.lines.0
-        ))),
-        Some(found) => {
-            let what = format!(
-                "times before those of earlier lines, by up to {}; taken in the order of the text (--order time \
-                 decides otherwise)",
-                found.by
-            );
-            history.account.remark(&what, found.lines.1);
-            Ok(())
-        }
-        None => Ok(()),
-    }
 }
 
 /// A column beyond four thousand million is as good as that.

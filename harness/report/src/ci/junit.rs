@@ -1,79 +1,92 @@
 //! JUnit's XML, as Jenkins, GitLab and GitHub's reporters read it: a test suite for each run, a test case for
 //! each promise.
 
-use std::fmt::Write;
+use std::io;
 
 use duress_checkers::Verdict;
+use quick_xml::events::{BytesDecl, BytesText, Event};
+use quick_xml::{ElementWriter, Writer};
 
 use super::{Promise, Told, word};
-use crate::html::Escaped;
+use crate::markup::sanitize;
 
 /// The file's text.
 pub fn junit(all: &[Told]) -> String {
-    let count =
-        |told: &[Told], verdict| told.iter().flat_map(|one| &one.promises).filter(|one| one.verdict == verdict).count();
-    let seconds: f64 = all.iter().map(|told| told.seconds).sum();
-    let mut xml = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"duress\" tests=\"{}\" failures=\"{}\" errors=\"{}\" time=\"{seconds:.3}\">\n",
-        all.iter().map(|told| told.promises.len()).sum::<usize>(),
-        count(all, Verdict::Invalid),
-        count(all, Verdict::Unknown),
-    );
-    for told in all {
-        let one = std::slice::from_ref(told);
-        let _ = writeln!(
-            xml,
-            "  <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"0\" time=\"{:.3}\">",
-            Escaped(&told.name),
-            told.promises.len(),
-            count(one, Verdict::Invalid),
-            count(one, Verdict::Unknown),
-            told.seconds
-        );
-        let seed = told.seed.map(|seed| ("seed", seed.to_string()));
-        xml.push_str("    <properties>");
-        for (name, value) in seed.into_iter().chain([("file", told.file.clone())]) {
-            let _ = write!(xml, "<property name=\"{name}\" value=\"{}\"/>", Escaped(&value));
-        }
-        xml.push_str("</properties>\n");
-        told.promises.iter().enumerate().for_each(|(at, promise)| case(&mut xml, told, promise, at == 0));
-        xml.push_str("  </testsuite>\n");
-    }
-    xml.push_str("</testsuites>\n");
-    xml
+    let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
+    suites(&mut xml, all).expect("writing to memory cannot fail");
+    String::from_utf8_lossy(&xml.into_inner()).into_owned() + "\n"
+}
+
+type Xml = Writer<Vec<u8>>;
+
+/// Starts an element. The writer escapes the attributes.
+fn element<'x>(xml: &'x mut Xml, name: &'static str, attributes: &[(&str, &str)]) -> ElementWriter<'x, Vec<u8>> {
+    attributes
+        .iter()
+        .fold(xml.create_element(name), |element, (key, value)| element.with_attribute((*key, &*sanitize(value))))
+}
+
+/// The attributes `tests`, `failures`, `errors` and `time` of some runs.
+fn totals(runs: &[Told]) -> [String; 4] {
+    let cases = || runs.iter().flat_map(|run| &run.promises);
+    let count = |verdict| cases().filter(|case| case.verdict == verdict).count().to_string();
+    let seconds: f64 = runs.iter().map(|run| run.seconds).sum();
+    [cases().count().to_string(), count(Verdict::Invalid), count(Verdict::Unknown), format!("{seconds:.3}")]
+}
+
+fn suites(xml: &mut Xml, runs: &[Told]) -> io::Result<()> {
+    xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
+    let [tests, failures, errors, time] = &totals(runs);
+    let attributes = [("name", "duress"), ("tests", tests), ("failures", failures), ("errors", errors), ("time", time)];
+    element(xml, "testsuites", &attributes)
+        .write_inner_content(|xml| runs.iter().try_for_each(|run| suite(xml, run)))?;
+    Ok(())
+}
+
+fn suite(xml: &mut Xml, run: &Told) -> io::Result<()> {
+    let [tests, failures, errors, time] = &totals(std::slice::from_ref(run));
+    let attributes = [
+        ("name", &*run.name),
+        ("tests", tests),
+        ("failures", failures),
+        ("errors", errors),
+        ("skipped", "0"),
+        ("time", time),
+    ];
+    element(xml, "testsuite", &attributes).write_inner_content(|xml| {
+        xml.create_element("properties").write_inner_content(|xml| {
+            if let Some(seed) = run.seed {
+                element(xml, "property", &[("name", "seed"), ("value", &seed.to_string())]).write_empty()?;
+            }
+            element(xml, "property", &[("name", "file"), ("value", &run.file)]).write_empty().map(drop)
+        })?;
+        run.promises.iter().enumerate().try_for_each(|(index, promise)| case(xml, run, promise, index == 0))
+    })?;
+    Ok(())
 }
 
 /// The run's time is that of its first case: readers add them up.
-fn case(xml: &mut String, told: &Told, promise: &Promise, first: bool) {
-    let time = if first { told.seconds } else { 0.0 };
-    let (suite, name) = (Escaped(&told.name), Escaped(&promise.name));
-    let _ = write!(xml, "    <testcase classname=\"duress.{suite}\" name=\"{name}\" time=\"{time:.3}\"");
-    let element = match promise.verdict {
-        Verdict::Valid => {
-            xml.push_str("/>\n");
-            return;
-        }
+fn case(xml: &mut Xml, run: &Told, promise: &Promise, first: bool) -> io::Result<()> {
+    let (class, time) = (format!("duress.{}", run.name), format!("{:.3}", if first { run.seconds } else { 0.0 }));
+    let case = element(xml, "testcase", &[("classname", &class), ("name", &promise.name), ("time", &time)]);
+    let kind = match promise.verdict {
+        Verdict::Valid => return case.write_empty().map(drop),
         Verdict::Invalid => "failure",
         Verdict::Unknown => "error",
     };
-    let _ = write!(
-        xml,
-        ">\n      <{element} type=\"{}\" message=\"{}\">{}</{element}>\n      <system-out>",
-        word(promise.class),
-        Escaped(&promise.summary),
-        Escaped(&promise.explanation.join("\n"))
-    );
-    for point in &told.story {
-        let _ = writeln!(xml, "{}", Escaped(point));
-    }
-    if !told.replay.is_empty() {
-        let _ = writeln!(xml, "again: {}", Escaped(&told.replay));
-    }
+    case.write_inner_content(|xml| {
+        element(xml, kind, &[("type", &word(promise.class)), ("message", &promise.summary)])
+            .write_text_content(BytesText::new(&sanitize(&promise.explanation.join("\n"))))?;
+        xml.create_element("system-out").write_text_content(BytesText::new(&sanitize(&system_out(run)))).map(drop)
+    })?;
+    Ok(())
+}
+
+fn system_out(run: &Told) -> String {
+    let replay = (!run.replay.is_empty()).then(|| format!("again: {}", run.replay));
     // Jenkins and GitLab show these files with the test.
-    for file in &told.attachments {
-        let _ = writeln!(xml, "[[ATTACHMENT|{}]]", Escaped(file));
-    }
-    xml.push_str("</system-out>\n    </testcase>\n");
+    let attachments = run.attachments.iter().map(|file| format!("[[ATTACHMENT|{file}]]"));
+    run.story.iter().cloned().chain(replay).chain(attachments).map(|line| line + "\n").collect()
 }
 
 #[cfg(test)]

@@ -1,22 +1,22 @@
 //! A report as one page that needs nothing else: no network, no fonts, no other file.
 //!
 //! What matters is text, and is there without scripts: the verdict, what was promised, the story, the
-//! command that repeats it. The timeline is drawn by `page.js` from a [`chart`] of the run.
+//! command that repeats it. The timeline is drawn by `page.js` from a chart of the run.
 
 mod chart;
-mod lanes;
-mod rates;
+mod checks;
+mod graph;
+mod intervals;
 mod sections;
-mod source;
-
-use std::fmt::Write;
 
 use duress_checkers::{Results, Run, Verdict};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
-use self::source::Source;
+use self::chart::source::Source;
 use crate::checked::Checked;
 use crate::logs::Line;
+pub use crate::markup::{escape, finish};
 
 /// What a page shows. Whatever is empty is left out.
 #[derive(Default)]
@@ -117,72 +117,65 @@ impl Page<'_> {
 
     fn with_chart(&self, chart: Option<Chart>) -> String {
         let verdict = self.results.map(|results| results.verdict).or(self.outcome).unwrap_or(Verdict::Unknown);
-        let mut page = format!(
-            "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-             <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">\n\
-             <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-             {NO_ICON}<title>{verdict}: {name}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
-             <header class=\"{verdict}\"><p class=\"name\">{name}</p>\n<h1>{words}</h1></header>\n<main>\n",
-            name = Escaped(self.name),
-            words = Escaped(&self.verdict),
-        );
-        self.summary(&mut page);
-        sections::list(&mut page, &self.listed);
-        self.findings.iter().for_each(|finding| sections::finding(&mut page, finding));
-        sections::curves(&mut page, &self.curves);
-        if let Some(chart) = chart {
-            sections::timeline(&mut page, &chart);
-        }
-        if let Some(results) = self.results {
-            sections::checks(&mut page, results, self.run);
-        }
-        if !self.diagram.is_empty() {
-            let _ = writeln!(
-                page,
-                "<section id=\"messages\"><h2>Messages</h2>\n<div class=\"picture\">{}</div></section>",
-                self.diagram
-            );
-        }
-        sections::logs(&mut page, &self.logs);
-        if !self.facts.is_empty() {
-            page.push_str("<section><h2>Facts</h2>\n<table class=\"facts\">\n");
-            for (what, words) in &self.facts {
-                let _ = writeln!(page, "<tr><th>{}</th><td>{}</td></tr>", Escaped(what), Escaped(words));
+        finish(html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta http-equiv="Content-Security-Policy" content=(POLICY);
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    (PreEscaped(NO_ICON))
+                    title { (verdict) ": " (self.name) }
+                    style { (PreEscaped(STYLE)) }
+                }
+                body {
+                    header class=(verdict) { p.name { (self.name) } h1 { (self.verdict) } }
+                    main { (self.summary()) (self.details(chart.as_ref())) }
+                    script { (PreEscaped(SCRIPT)) }
+                }
             }
-            page.push_str("</table></section>\n");
+            "\n"
+        })
+    }
+
+    /// The sections after the summary.
+    fn details(&self, chart: Option<&Chart>) -> Markup {
+        html! {
+            @if !self.listed.is_empty() { (sections::list(&self.listed)) }
+            @for finding in &self.findings { (sections::finding(finding)) }
+            (sections::curves(&self.curves))
+            @if let Some(chart) = chart { (sections::timeline(chart)) }
+            @if let Some(results) = self.results { (checks::checks(results, self.run)) }
+            @if !self.diagram.is_empty() {
+                section #messages { h2 { "Messages" } div.picture { (PreEscaped(&self.diagram)) } }
+            }
+            @if !self.logs.is_empty() { (sections::logs(&self.logs)) }
+            @if !self.facts.is_empty() {
+                section {
+                    h2 { "Facts" }
+                    table.facts { @for (name, value) in &self.facts { tr { th { (name) } td { (value) } } } }
+                }
+            }
+            @if !self.scenario.is_empty() {
+                section { details { summary { "The scenario, with every default" } pre { (self.scenario) } } }
+            }
         }
-        if !self.scenario.is_empty() {
-            let _ = writeln!(
-                page,
-                "<section><details><summary>The scenario, with every default</summary>\n<pre>{}</pre></details></section>",
-                Escaped(&self.scenario)
-            );
-        }
-        let _ = write!(page, "</main>\n<script>\n{SCRIPT}</script>\n</body>\n</html>\n");
-        page
     }
 
     /// What was run, what it promised, the story, and how to have it again.
-    fn summary(&self, page: &mut String) {
-        if !self.subject.is_empty() {
-            let _ = writeln!(page, "<p class=\"subject\">{}</p>", Escaped(&self.subject));
-        }
-        if !self.promised.is_empty() {
-            page.push_str("<section class=\"promised\"><h2>What was promised</h2>\n");
-            for words in &self.promised {
-                let _ = writeln!(page, "<p>{}</p>", Escaped(words));
+    fn summary(&self) -> Markup {
+        html! {
+            @if !self.subject.is_empty() { p.subject { (self.subject) } }
+            @if !self.promised.is_empty() {
+                section.promised { h2 { "What was promised" } @for guarantee in &self.promised { p { (guarantee) } } }
             }
-            page.push_str("</section>\n");
-        }
-        if !self.story.is_empty() {
-            page.push_str("<section id=\"story\"><h2>What happened</h2>\n");
-            sections::story(page, &self.story);
-            page.push_str("</section>\n");
-        }
-        if !self.commands.is_empty() {
-            page.push_str("<section id=\"again\"><h2>Again</h2>\n");
-            self.commands.iter().for_each(|(what, command)| sections::command(page, what, command));
-            page.push_str("</section>\n");
+            @if !self.story.is_empty() { section #story { h2 { "What happened" } (sections::story(&self.story)) } }
+            @if !self.commands.is_empty() {
+                section #again {
+                    h2 { "Again" }
+                    @for (label, command) in &self.commands { (sections::command(label, command)) }
+                }
+            }
         }
     }
 }
@@ -208,19 +201,7 @@ pub struct Escaped<'a>(pub &'a str);
 
 impl std::fmt::Display for Escaped<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for c in self.0.chars() {
-            match c {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                '\'' => f.write_str("&#39;")?,
-                '\n' | '\t' => f.write_char(c)?,
-                c if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => f.write_str("\u{fffd}")?,
-                c => f.write_char(c)?,
-            }
-        }
-        Ok(())
+        f.write_str(&escape(self.0))
     }
 }
 

@@ -160,8 +160,11 @@ fn format_1_is_still_read() {
         let found = operations(&jsonl::read(text.as_bytes()).unwrap().events).unwrap();
         assert_eq!(found[0].op.to_string(), shown);
         assert_eq!(found[0].result.as_ref().unwrap().to_string(), result, "{asked}");
-        let options = formats::Options { format: Some(formats::Format::JsonLines), ..formats::Options::default() };
-        let imported = formats::read(text.as_bytes(), &options).unwrap();
+        let options = duress_formats::Options {
+            format: Some(duress_formats::Format::JsonLines),
+            ..duress_formats::Options::default()
+        };
+        let imported = duress_formats::read(text.as_bytes(), &options).unwrap();
         assert_eq!(imported.operations, found);
     }
 }

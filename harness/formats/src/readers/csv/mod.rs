@@ -1,14 +1,14 @@
-//! Records as text: comma-separated values (RFC 4180; semicolons and tabs too), and PolyLin's lines
-//! `operation value start end`.
+//! Comma-separated values (RFC 4180; semicolons and tabs too), one operation per row.
+
+mod cells;
 
 use std::io::Read;
 
-use duress_core::history::conventions::only_gives;
+use duress_core::history::Value;
 use duress_core::history::syntax::Fault;
-use duress_core::history::{Function, Value};
 use smol_str::{SmolStr, format_smolstr};
 
-use super::calls;
+use self::cells::Splitter;
 use crate::error::ReadError;
 use crate::input::source::Source;
 use crate::pairing::Pairing;
@@ -36,6 +36,7 @@ pub(crate) fn declared_separator(line: &str) -> Option<char> {
 /// The columns of a table, from its first row.
 struct Layout {
     separator: char,
+    splitter: Splitter,
     /// The name and the meaning of each column.
     columns: Vec<(SmolStr, Option<Field>)>,
     has_heading: bool,
@@ -109,7 +110,8 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: 
         {
             break;
         }
-        push(source, record, start, pairing)?;
+        let record = record.map_err(|fault| source.locate(fault))?;
+        pairing.record(record, source.place(start))?;
     }
     Ok(())
 }
@@ -156,7 +158,7 @@ fn layout_of(line: &str, declared: Option<char>, columns: &Columns) -> Layout {
         _ => format_smolstr!("{}", place + 1),
     };
     let columns = fields.into_iter().enumerate().map(|(place, field)| (name(place), field)).collect();
-    Layout { separator, columns, has_heading }
+    Layout { separator, splitter: Splitter::new(separator), columns, has_heading }
 }
 
 /// Turns `1,5` into `1.5`.
@@ -176,9 +178,9 @@ fn cells_of(line: &str, separator: char) -> Vec<&str> {
 }
 
 /// The operation of a line that begins at byte `at`.
-fn row(line: &str, at: usize, layout: &Layout, columns: &Columns) -> Result<Record, Fault> {
+fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<Record, Fault> {
     let meanings = &layout.columns;
-    let mut cells = cells(line, at, layout.separator)?;
+    let mut cells = layout.splitter.split(line, at)?;
     while cells.len() > meanings.len() && cells.last().is_some_and(|(value, _)| value.is_nil()) {
         cells.pop();
     }
@@ -201,101 +203,4 @@ fn row(line: &str, at: usize, layout: &Layout, columns: &Columns) -> Result<Reco
         }
     }
     Record::with_unused(fields, unused, columns, at)
-}
-
-/// The cells of a line, each with its place. Quotes say nothing of what a cell is: some writers put all in them.
-fn cells(line: &str, at: usize, separator: char) -> Result<Vec<(Value, usize)>, Fault> {
-    let mut cells = Vec::new();
-    let mut from = 0;
-    loop {
-        let rest = &line[from..];
-        let blank = rest.len() - rest.trim_start_matches(' ').len();
-        let spot = at + from;
-        let Some(quoted) = rest[blank..].strip_prefix('"') else {
-            let end = rest.find(separator).unwrap_or(rest.len());
-            cells.push((record::plain(&rest[..end]), spot));
-            if end == rest.len() {
-                return Ok(cells);
-            }
-            from += end + separator.len_utf8();
-            continue;
-        };
-        let mut text = String::new();
-        let mut parts = quoted.split('"').peekable();
-        let mut length = 0;
-        loop {
-            let Some(part) = parts.next() else { return Err(Fault::new(spot, "this quote is never closed")) };
-            text.push_str(part);
-            length += part.len() + 1;
-            match parts.peek() {
-                // Two quotes are one.
-                Some(next) if next.is_empty() && quoted[length..].starts_with('"') => {
-                    parts.next();
-                    text.push('"');
-                    length += 1;
-                }
-                Some(_) => break,
-                None => return Err(Fault::new(spot, "this quote is never closed")),
-            }
-        }
-        cells.push((record::plain(&text), spot));
-        let after = &quoted[length..];
-        let gap = after.len() - after.trim_start_matches(' ').len();
-        from = line.len() - after.len() + gap;
-        match line[from..].chars().next() {
-            None => return Ok(cells),
-            Some(next) if next == separator => from += separator.len_utf8(),
-            Some(_) => return Err(Fault::new(at + from, "there is something after the closing quote")),
-        }
-    }
-}
-
-fn push<R: Read>(
-    source: &mut Source<R>,
-    record: Result<Record, Fault>,
-    at: usize,
-    pairing: &mut Pairing,
-) -> Result<(), ReadError> {
-    match record {
-        Ok(record) => {
-            let place = source.place(at);
-            pairing.record(record, place)
-        }
-        Err(fault) => Err(source.locate(fault)),
-    }
-}
-
-/// Whether a line is one of PolyLin's.
-pub(crate) fn is_interval(line: &str) -> bool {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    matches!(words[..], [name, _, start, end] if name.starts_with(|c: char| c.is_alphabetic())
-        && [start, end].iter().all(|time| time.parse::<u64>().is_ok()))
-}
-
-/// Reads PolyLin's lines; `#` begins a comment. What takes something out says what, and -1 is nothing.
-pub(crate) fn intervals<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
-    while let Some((start, end)) = source.line()? {
-        let line = &source.window()[start..end];
-        if let Some(comment) = line.strip_prefix('#') {
-            if let Some(model) = calls::model_of(comment.trim()) {
-                pairing.name_model(model, source.place(start));
-            }
-            continue;
-        }
-        if line.trim().is_empty() {
-            continue;
-        }
-        let words: Vec<Value> = line.split_whitespace().map(record::plain).collect();
-        let record = match <[Value; 4]>::try_from(words) {
-            Ok([name, value, call, returned]) => {
-                let named = matches!(&name, Value::Text(name) if only_gives(&Function::named(name)));
-                let value = if named && value == Value::Int(-1) { Value::Nil } else { value };
-                let fields = [Field::Function, Field::Value, Field::Call, Field::Return].into_iter();
-                Record::of(fields.zip([name, value, call, returned]).map(|(f, v)| (f, v, start)).collect(), start)
-            }
-            Err(_) => Err(Fault::new(start, "a line must be: operation value start end")),
-        };
-        push(source, record, start, pairing)?;
-    }
-    Ok(())
 }

@@ -1,10 +1,9 @@
 //! A cycle as a picture: who comes before whom, and why.
 
-use std::fmt::Write;
-
 use duress_checkers::Drawing;
+use maud::{Markup, html};
 
-use crate::html::Escaped;
+use crate::markup::px;
 
 /// Measures, in pixels.
 const WIDTH: f64 = 900.0;
@@ -15,10 +14,10 @@ const MOST: usize = 24;
 
 /// The nodes on a circle, arrows between them with what each says. Empty if there is nothing to draw, or too
 /// much.
-pub(crate) fn svg(drawing: &Drawing) -> String {
+pub(super) fn svg(drawing: &Drawing) -> Markup {
     let count = drawing.nodes.len();
     if count == 0 || count > MOST {
-        return String::new();
+        return Markup::default();
     }
     let radius = 60.0 + 26.0 * count as f64;
     let height = 2.0 * radius + 4.0 * NODE;
@@ -27,12 +26,7 @@ pub(crate) fn svg(drawing: &Drawing) -> String {
         let angle = std::f64::consts::PI + std::f64::consts::TAU * at as f64 / count as f64;
         (WIDTH / 2.0 + 1.6 * radius * angle.cos(), height / 2.0 + radius * angle.sin())
     };
-    let mut svg = format!(
-        "<div class=\"picture\"><svg viewBox=\"0 0 {WIDTH} {height:.0}\" width=\"{WIDTH}\" role=\"img\">\n\
-         <defs><marker id=\"arrow\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"8\" markerHeight=\"8\" \
-         orient=\"auto\"><path d=\"M0 0 L8 4 L0 8 z\" fill=\"currentColor\"/></marker></defs>\n"
-    );
-    for (from, to, words) in &drawing.edges {
+    let edge = |(from, to, label): &(usize, usize, String)| {
         let ((x1, y1), (x2, y2)) = (place(*from), place(*to));
         let (dx, dy) = (x2 - x1, y2 - y1);
         let length = dx.hypot(dy).max(1.0);
@@ -43,25 +37,29 @@ pub(crate) fn svg(drawing: &Drawing) -> String {
         let (sx, sy) = (x1 + ux * NODE, y1 + uy * NODE);
         let (ex, ey) = (x2 - ux * (NODE + 3.0), y2 - uy * (NODE + 3.0));
         let (tx, ty) = ((x1 + x2) / 4.0 + cx / 2.0, (y1 + y2) / 4.0 + cy / 2.0);
-        let _ = writeln!(
-            svg,
-            "<path d=\"M{sx:.0} {sy:.0} Q{cx:.0} {cy:.0} {ex:.0} {ey:.0}\" fill=\"none\" stroke=\"currentColor\" \
-             marker-end=\"url(#arrow)\"/>\n<text x=\"{tx:.0}\" y=\"{ty:.0}\" text-anchor=\"middle\">{}</text>",
-            Escaped(words)
-        );
+        html! {
+            path d=(format_args!("M{sx:.0} {sy:.0} Q{cx:.0} {cy:.0} {ex:.0} {ey:.0}"))
+                fill="none" stroke="currentColor" marker-end="url(#arrow)" {}
+            text x=(px(tx)) y=(px(ty)) text-anchor="middle" { (label) }
+        }
+    };
+    html! {
+        div.picture {
+            svg viewBox={ "0 0 " (WIDTH) " " (px(height)) } width=(WIDTH) role="img" {
+                defs {
+                    marker #arrow viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" markerHeight="8" orient="auto" {
+                        path d="M0 0 L8 4 L0 8 z" fill="currentColor" {}
+                    }
+                }
+                @for dependency in &drawing.edges { (edge(dependency)) }
+                @for (index, name) in drawing.nodes.iter().enumerate() {
+                    @let (x, y) = place(index);
+                    circle.info cx=(px(x)) cy=(px(y)) r=(NODE) {}
+                    text.words x=(px(x)) y=(px(y + 4.0)) text-anchor="middle" { (name) }
+                }
+            }
+        }
     }
-    for (at, name) in drawing.nodes.iter().enumerate() {
-        let (x, y) = place(at);
-        let _ = writeln!(
-            svg,
-            "<circle cx=\"{x:.0}\" cy=\"{y:.0}\" r=\"{NODE}\" class=\"info\"/>\
-             <text x=\"{x:.0}\" y=\"{:.0}\" text-anchor=\"middle\" class=\"words\">{}</text>",
-            y + 4.0,
-            Escaped(name)
-        );
-    }
-    svg.push_str("</svg></div>\n");
-    svg
 }
 
 #[cfg(test)]
@@ -72,9 +70,9 @@ mod tests {
     fn words_can_do_no_harm_and_too_much_is_not_drawn() {
         let edge = |from, to| (from, to, "<script>".to_string());
         let drawing = Drawing { nodes: vec!["T1".into(), "T2".into()], edges: vec![edge(0, 1), edge(1, 0)] };
-        let drawn = svg(&drawing);
+        let drawn = svg(&drawing).into_string();
         assert!(drawn.contains("&lt;script&gt;") && !drawn.contains("<script>"), "{drawn}");
         assert_eq!(drawn.matches("marker-end").count(), 2);
-        assert_eq!(svg(&Drawing { nodes: vec![String::new(); MOST + 1], edges: Vec::new() }), "");
+        assert_eq!(svg(&Drawing { nodes: vec![String::new(); MOST + 1], edges: Vec::new() }).into_string(), "");
     }
 }

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use duress_core::history::Operation;
-use duress_formats::compact::{Compact, Outline};
+use duress_core::history::packed::{Compact, Outline};
 
 /// The operations of a history, in the order of their invocations.
 #[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
+pub(crate) enum Source<'a> {
     Full(&'a [Operation]),
     Packed(&'a Compact),
 }

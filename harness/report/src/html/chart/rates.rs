@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use duress_core::history::{Host, Outcome};
 use serde::Serialize;
 
-use super::chart::Clock;
+use super::axis::Clock;
 use super::source::Source;
 
 /// A curve has at most so many points.

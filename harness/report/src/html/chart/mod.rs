@@ -4,16 +4,21 @@
 //! Around what went wrong each operation is there by itself. Elsewhere, if there are too many, they are
 //! counted by lane and span of time: none is left out.
 
+mod axis;
+mod lanes;
+mod rates;
+pub(super) mod source;
+
 use std::collections::BTreeMap;
 
 use duress_checkers::{Bar, FaultSpan, Report, Run, Verdict};
-use duress_core::history::{EventKind, Host, Moment, Operation, Outcome, Stage, Time, Value};
-use duress_formats::compact::Outline;
+use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
 
-use super::lanes::Lanes;
-use super::rates::{Rates, round_width};
-use super::source::Source;
+use self::axis::{Clock, micros};
+use self::lanes::Lanes;
+use self::rates::{Rates, round_width};
+use self::source::Source;
 
 /// So many operations are there by themselves.
 const DRAWN: usize = 16_000;
@@ -25,38 +30,6 @@ const MARKS: usize = 5_000;
 const WORDS: usize = 140;
 /// So many violations can be gone to, one after the other.
 const ANOMALIES: usize = 100;
-
-/// How moments become places on the page, in µs.
-#[derive(Clone, Copy)]
-pub(super) enum Clock {
-    /// By their times.
-    Time,
-    /// By their order, where times are unknown or contradict it: a millisecond each.
-    Order,
-}
-
-impl Clock {
-    fn of(run: &Run<'_>, source: Source<'_>) -> Clock {
-        let timed = |o: Outline| {
-            let ends = o.completed.is_none_or(|end| end.time_ns.is_some() && end.time_ns >= o.invoked.time_ns);
-            o.invoked.time_ns.is_some_and(|at| at >= 0) && ends
-        };
-        let all = source.outlines().all(timed) && source.outlines().is_sorted_by_key(|o| o.invoked.time_ns);
-        let passes = || source.outlines().any(|o| o.completed.unwrap_or(o.invoked).time() > Time(0));
-        if !run.foreign || (all && passes()) { Clock::Time } else { Clock::Order }
-    }
-
-    pub(super) fn at(self, moment: Moment) -> i64 {
-        match self {
-            Clock::Time => micros(moment.time()),
-            Clock::Order => moment.index as i64 * 1_000,
-        }
-    }
-}
-
-fn micros(time: Time) -> i64 {
-    (time.0 / 1_000) as i64
-}
 
 /// All of it. Times are in µs from the beginning.
 #[derive(Serialize)]

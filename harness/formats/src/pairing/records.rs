@@ -1,0 +1,89 @@
+//! Collects the operations of formats that have one record per operation.
+
+use std::collections::BTreeMap;
+
+use duress_core::history::conventions::only_gives;
+use duress_core::history::{Moment, Op, Operation, Outcome, Process};
+
+use super::processes::Who;
+use super::{Pairing, column, completion};
+use crate::error::{Place, ReadError};
+use crate::json_keys;
+use crate::record::Record;
+
+impl Pairing {
+    /// Takes one whole operation. Those come in any order; their times tell it.
+    pub(crate) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
+        let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
+        for (name, value, _) in record.unused {
+            self.account.remark(&self.unused.add(&name, Some(value), is_nil_read), at.line);
+        }
+        let process = match Who::of(record.process) {
+            Who::Number(number) => Some(number),
+            Who::Named(name) => {
+                let (number, party) = self.parties.of(&name);
+                party.is_client = true;
+                Some(number)
+            }
+            Who::Nobody => None,
+        };
+        // Either may make the unit finer in which the other is counted.
+        if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
+            self.counted(time, at)?;
+        }
+        let call = self.counted(record.call, at)?;
+        let returned = record.returned.map(|time| self.counted(time, at)).transpose()?;
+        self.latest = self.latest.max(returned.unwrap_or(call));
+        self.names |= json_keys::has_some(&record.value) || json_keys::has_some(&record.result);
+        let moment = |time_ns| Moment { index: 0, time_ns: Some(time_ns), line: at.line };
+        let operation = Operation {
+            process: Process(process.unwrap_or_default()),
+            client: None,
+            op: Op { f: record.function, key: record.key, value: record.value },
+            result: (record.outcome == Outcome::Ok).then_some(record.result),
+            invoked: moment(call),
+            completed: returned.map(moment),
+            outcome: record.outcome,
+            error: record.error,
+            node: None,
+            term: None,
+            committed: None,
+        };
+        self.records.push((operation, column(at), process.is_some()));
+        Ok(())
+    }
+
+    /// Puts records in the order of their calls. What a process does while it is busy is taken as done by
+    /// another: many clients have several requests under way.
+    pub(super) fn put_records(&mut self) {
+        let mut records = std::mem::take(&mut self.records);
+        records.sort_by_key(|(operation, ..)| (operation.invoked.time_ns, operation.completed.map(|end| end.time_ns)));
+        let mut busy: BTreeMap<Process, Option<i64>> = BTreeMap::new();
+        for (mut operation, column, named) in records {
+            let end = operation.completed.and_then(|end| end.time_ns).filter(|_| operation.outcome != Outcome::Info);
+            let free = match busy.get(&operation.process) {
+                Some(until) => until.is_some() && *until <= operation.invoked.time_ns,
+                None => true,
+            };
+            let at = self.operations.len();
+            if !named || !free {
+                self.nameless.push(at);
+                if named {
+                    let what = "operations begun while another of the same process was in progress, taken as a new \
+                                process's";
+                    self.account.remark(what, operation.invoked.line);
+                }
+            } else {
+                busy.insert(operation.process, end);
+            }
+            operation.invoked.index = self.entries;
+            operation.completed.iter_mut().for_each(|moment| moment.index = self.entries + 1);
+            self.entries += 2;
+            if let Some(result) = operation.result.as_ref().filter(|result| completion::matters(&operation, result)) {
+                self.answers.push((at as u32, result.clone()));
+            }
+            self.operations.push(operation);
+            self.columns.push((column, column));
+        }
+    }
+}

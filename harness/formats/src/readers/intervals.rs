@@ -1,0 +1,49 @@
+//! PolyLin's lines: `operation value start end`.
+
+use std::io::Read;
+
+use duress_core::history::conventions::only_gives;
+use duress_core::history::syntax::Fault;
+use duress_core::history::{Function, Value};
+
+use super::calls;
+use crate::error::ReadError;
+use crate::input::source::Source;
+use crate::pairing::Pairing;
+use crate::record::{self, Field, Record};
+
+/// Whether a line is one of PolyLin's.
+pub(crate) fn is_interval(line: &str) -> bool {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    matches!(words[..], [name, _, start, end] if name.starts_with(|c: char| c.is_alphabetic())
+        && [start, end].iter().all(|time| time.parse::<u64>().is_ok()))
+}
+
+/// Reads PolyLin's lines; `#` begins a comment. What takes something out says what, and -1 is nothing.
+pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
+    while let Some((start, end)) = source.line()? {
+        let line = &source.window()[start..end];
+        if let Some(comment) = line.strip_prefix('#') {
+            if let Some(model) = calls::model_of(comment.trim()) {
+                pairing.name_model(model, source.place(start));
+            }
+            continue;
+        }
+        if line.trim().is_empty() {
+            continue;
+        }
+        let words: Vec<Value> = line.split_whitespace().map(record::plain).collect();
+        let record = match <[Value; 4]>::try_from(words) {
+            Ok([name, value, call, returned]) => {
+                let named = matches!(&name, Value::Text(name) if only_gives(&Function::named(name)));
+                let value = if named && value == Value::Int(-1) { Value::Nil } else { value };
+                let fields = [Field::Function, Field::Value, Field::Call, Field::Return].into_iter();
+                Record::of(fields.zip([name, value, call, returned]).map(|(f, v)| (f, v, start)).collect(), start)
+            }
+            Err(_) => Err(Fault::new(start, "a line must be: operation value start end")),
+        };
+        let record = record.map_err(|fault| source.locate(fault))?;
+        pairing.record(record, source.place(start))?;
+    }
+    Ok(())
+}

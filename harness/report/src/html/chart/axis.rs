@@ -1,0 +1,39 @@
+//! The time axis of a chart.
+
+use duress_checkers::Run;
+use duress_core::history::packed::Outline;
+use duress_core::history::{Moment, Time};
+
+use super::source::Source;
+
+/// How moments become places on the page, in µs.
+#[derive(Clone, Copy)]
+pub(super) enum Clock {
+    /// By their times.
+    Time,
+    /// By their order, where times are unknown or contradict it: a millisecond each.
+    Order,
+}
+
+impl Clock {
+    pub(super) fn of(run: &Run<'_>, source: Source<'_>) -> Clock {
+        let timed = |o: Outline| {
+            let ends = o.completed.is_none_or(|end| end.time_ns.is_some() && end.time_ns >= o.invoked.time_ns);
+            o.invoked.time_ns.is_some_and(|at| at >= 0) && ends
+        };
+        let all = source.outlines().all(timed) && source.outlines().is_sorted_by_key(|o| o.invoked.time_ns);
+        let passes = || source.outlines().any(|o| o.completed.unwrap_or(o.invoked).time() > Time(0));
+        if !run.foreign || (all && passes()) { Clock::Time } else { Clock::Order }
+    }
+
+    pub(super) fn at(self, moment: Moment) -> i64 {
+        match self {
+            Clock::Time => micros(moment.time()),
+            Clock::Order => moment.index as i64 * 1_000,
+        }
+    }
+}
+
+pub(super) fn micros(time: Time) -> i64 {
+    (time.0 / 1_000) as i64
+}

@@ -1,0 +1,134 @@
+//! The section of a page with each checker's report.
+
+use duress_checkers::{Report, Results, Run, Table, Verdict};
+use duress_core::history::{Operation, Outcome};
+use maud::{Markup, html};
+
+use super::{graph, intervals};
+use crate::timeline::{Row, Timeline, orders as orders_of};
+
+/// So many lines of an explanation are shown at once.
+const LINES: usize = 60;
+
+/// What each judge says: what is not valid in full, the rest to be opened.
+pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
+    let mut reports: Vec<&Report> = results.reports.iter().collect();
+    reports.sort_by_key(|report| std::cmp::Reverse(report.verdict));
+    html! {
+        section #checks {
+            h2 { "Judges" }
+            @for report in reports {
+                details class={ "check " (report.verdict) } open[report.verdict != Verdict::Valid] {
+                    summary { b { (report.verdict) } " " span { (report.checker) } " " (report.summary) }
+                    @if let Some(coverage) = crate::terminal::coverage(report) { p { "Coverage: " (coverage) "." } }
+                    (explanation(report, run))
+                    @for data in &report.tables { (table(data)) }
+                    @if !report.figures.is_empty() {
+                        details {
+                            summary { "Figures" }
+                            table { @for (name, value) in &report.figures { tr { th { (name) } td { (value) } } } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The pictures and words behind a verdict.
+fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
+    let (shown, folded) = report.explanation.split_at(report.explanation.len().min(LINES));
+    html! {
+        @if let Some(drawing) = &report.drawing { (graph::svg(drawing)) }
+        (intervals::bars(&report.bars))
+        @if let Some(run) = run {
+            @if report.checker == "split-brain" && report.verdict == Verdict::Invalid { (both_acknowledged(run)) }
+            @if !report.core.is_empty() { (core(report, run)) (orders(report, run)) }
+        }
+        @if !shown.is_empty() { pre { (shown.join("\n")) } }
+        @if !folded.is_empty() { details { summary { (folded.len()) " lines more" } pre { (folded.join("\n")) } } }
+    }
+}
+
+/// The operations that show a violation, as intervals that overlap where they did.
+fn core(report: &Report, run: &Run<'_>) -> Markup {
+    let timeline = Timeline::new(&run.operations, run.conventions, &report.core);
+    let mut keys: Vec<&str> = timeline.rows.iter().map(|row| row.key.as_str()).collect();
+    keys.sort_unstable();
+    keys.dedup();
+    html! {
+        @for key in keys {
+            @let rows: Vec<&Row> = timeline.rows.iter().filter(|row| row.key == key).collect();
+            @if !key.is_empty() { h3 { "key " (key) } }
+            (intervals::operations(&rows, timeline.columns))
+        }
+        @if timeline.left_out > 0 { p { (timeline.left_out) " operations before these are not shown." } }
+        table {
+            tr { th { "line" } th { "process" } th { "key" } th { "operation" } th { "answered" } }
+            @for row in &timeline.rows {
+                tr {
+                    td { (row.lines.0) } td { (row.process) } td { (row.key) } td { (row.words) }
+                    td { @if let Some(line) = row.lines.1 { "line " (line) } @else { "never" } }
+                }
+            }
+        }
+    }
+}
+
+/// The orders that were tried of them, each with what is impossible after it.
+fn orders(report: &Report, run: &Run<'_>) -> Markup {
+    let rows: Vec<Vec<String>> = orders_of(|at| run.operations.get(at), run.conventions, report)
+        .into_iter()
+        .map(|(after, no)| vec![after, no])
+        .collect();
+    if rows.is_empty() {
+        return Markup::default();
+    }
+    let title = "No order explains them: all that were tried".into();
+    table(&Table { title, columns: vec!["after".into(), "this is impossible".into()], rows })
+}
+
+/// So many acknowledgements are shown of two nodes that both led.
+const ROWS: usize = 24;
+
+/// Two columns of who acknowledged what, from when the second one began while the first went on.
+fn both_acknowledged(run: &Run<'_>) -> Markup {
+    let changes = |o: &&Operation| o.outcome == Outcome::Ok && !o.op.f.reads() && o.node.is_some() && !o.op.is_probe();
+    let mut acts: Vec<&Operation> = run.operations.iter().filter(changes).collect();
+    acts.sort_by_key(|o| o.completed.map(|moment| moment.index));
+    // The first that a node acknowledged after another had done so in a higher term.
+    let mut newest: Option<(usize, &Operation)> = None;
+    let late = acts.iter().enumerate().find_map(|(at, act)| match newest {
+        Some((first, new)) if act.term < new.term && act.node != new.node => Some((first, new, *act, at)),
+        Some((_, new)) if act.term <= new.term => None,
+        _ => {
+            newest = Some((at, act));
+            None
+        }
+    });
+    let Some((first, new, old, at)) = late else { return Markup::default() };
+    let (old, new) = (&old.node, &new.node);
+    let name = |node: &Option<duress_core::history::Host>| node.as_ref().map_or(String::new(), ToString::to_string);
+    let begin = first.saturating_sub(3).max(at.saturating_sub(ROWS / 2));
+    let both: Vec<_> = acts[begin..].iter().filter(|act| act.node == *old || act.node == *new).take(ROWS).collect();
+    let row = |act: &&&Operation| {
+        let words = format!("{} (process {}, term {})", act.op, act.process.0, act.term.unwrap_or_default());
+        let (left, right) = if act.node == *old { (words, String::new()) } else { (String::new(), words) };
+        vec![act.ended().unwrap_or_default().to_string(), left, right]
+    };
+    let columns = vec!["at".into(), format!("{} acknowledged", name(old)), format!("{} acknowledged", name(new))];
+    let title = "Who acknowledged what".into();
+    table(&Table { title, columns, rows: both.iter().map(row).collect() })
+}
+
+fn table(table: &Table) -> Markup {
+    html! {
+        h3 { (table.title) }
+        div.picture {
+            table {
+                tr { @for column in &table.columns { th { (column) } } }
+                @for row in &table.rows { tr { @for cell in row { td { (cell) } } } }
+            }
+        }
+    }
+}
