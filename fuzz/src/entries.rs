@@ -1,8 +1,8 @@
 //! The entries of the fuzzers: each takes any bytes, and panics only if something is wrong with us.
-//! A test of the checkers' crate (`checkers/tests/corpus.rs`) plays the stored corpus through them.
+//! A test of the checkers' crate (`checkers/catalog/tests/it/corpus.rs`) plays the stored corpus through them.
 
 use duress_catalog::models;
-use duress_catalog::{Budget, Run, Settings};
+use duress_checker_api::{Budget, Run, Settings};
 use duress_core::history::{Outcome, operations};
 use duress_formats::{Format, Imported, Keys, Options, read, write};
 

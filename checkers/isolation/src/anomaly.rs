@@ -1,164 +1,9 @@
 //! What can be wrong with a history, by the names that the field has for it.
 
+use duress_checker_api::isolation::{Level, Order, Phenomenon};
+
 use crate::graph::Why;
-use crate::level::{Level, Order};
-
-/// A kind of anomaly. Names are Adya's and Elle's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phenomenon {
-    /// A value was read that nobody wrote.
-    GarbageRead,
-    /// A list holds an element twice that was appended once.
-    DuplicateElements,
-    /// A list was read in an order that another read of it, or who appended to it, contradicts: somebody saw
-    /// what was undone later.
-    IncompatibleOrder,
-    /// A transaction read a key that it had written, and didn't find what it wrote.
-    Internal,
-    /// A committed transaction read what an aborted one wrote.
-    G1a,
-    /// What an aborted transaction wrote was built upon by a committed one.
-    DirtyUpdate,
-    /// A transaction read what another one wrote and then wrote over.
-    G1b,
-    /// Two transactions read the same version of a key, and both wrote the key.
-    LostUpdate,
-    /// A transaction read a key twice and found different versions.
-    NonRepeatableRead,
-    /// A transaction saw something of another, and afterwards what was there before it.
-    NonMonotonicView,
-    /// A transaction saw something of another, and also what was there before it.
-    FracturedRead,
-    /// A transaction saw one, but not what that one could have seen.
-    CausalityViolation,
-    /// A cycle of write dependencies.
-    G0,
-    /// A cycle of write and read dependencies.
-    G1c,
-    /// A cycle with just one anti-dependency.
-    GSingle,
-    /// A cycle with several anti-dependencies, never two in a row.
-    GNonadjacent,
-    /// A cycle with anti-dependencies in a row, as in a write skew.
-    G2Item,
-    /// Whatever the order of the writes, some transaction missed something of one that it depends on.
-    NoVersionOrder,
-    /// No order of the writes, and so no cycle either: whatever the order, some transaction can't have read
-    /// from a snapshot.
-    NoSnapshots,
-    /// The same of transactions that run one after the other.
-    NoSerialOrder,
-}
-
-use Phenomenon::*;
-
-impl Phenomenon {
-    /// Every kind.
-    pub const ALL: [Phenomenon; 20] = [
-        GarbageRead,
-        DuplicateElements,
-        IncompatibleOrder,
-        Internal,
-        G1a,
-        DirtyUpdate,
-        G1b,
-        LostUpdate,
-        NonRepeatableRead,
-        NonMonotonicView,
-        FracturedRead,
-        CausalityViolation,
-        G0,
-        G1c,
-        GSingle,
-        GNonadjacent,
-        G2Item,
-        NoVersionOrder,
-        NoSnapshots,
-        NoSerialOrder,
-    ];
-
-    /// Its name.
-    pub const fn name(self) -> &'static str {
-        match self {
-            GarbageRead => "garbage-read",
-            DuplicateElements => "duplicate-elements",
-            IncompatibleOrder => "incompatible-order",
-            Internal => "internal",
-            G1a => "G1a",
-            DirtyUpdate => "dirty-update",
-            G1b => "G1b",
-            LostUpdate => "lost-update",
-            NonRepeatableRead => "non-repeatable-read",
-            NonMonotonicView => "non-monotonic-view",
-            FracturedRead => "fractured-read",
-            CausalityViolation => "causality-violation",
-            G0 => "G0",
-            G1c => "G1c",
-            GSingle => "G-single",
-            GNonadjacent => "G-nonadjacent",
-            G2Item => "G2-item",
-            NoVersionOrder => "no-version-order",
-            NoSnapshots => "no-snapshots",
-            NoSerialOrder => "no-serial-order",
-        }
-    }
-
-    /// What it is, in words.
-    pub const fn about(self) -> &'static str {
-        match self {
-            GarbageRead => "a value was read that nobody wrote",
-            DuplicateElements => "an element that was appended once is there twice",
-            IncompatibleOrder => "a list was read in an order that others contradict",
-            Internal => "a transaction didn't find what it had written itself",
-            G1a => "an aborted write was read",
-            DirtyUpdate => "a committed write was built upon an aborted one",
-            G1b => "an intermediate write was read",
-            LostUpdate => "two transactions updated the same version of a key",
-            NonRepeatableRead => "a key was read twice and had changed",
-            NonMonotonicView => "a transaction was seen, and then what was there before it",
-            FracturedRead => "a transaction was seen in parts",
-            CausalityViolation => "a transaction was seen, but not what it could have seen",
-            G0 => "writes are interleaved",
-            G1c => "information flows in a circle",
-            GSingle => "a transaction depends on one of which it missed something",
-            GNonadjacent => "transactions saw others in different orders (a long fork)",
-            G2Item => "transactions missed what each other wrote (a write skew)",
-            NoVersionOrder => "whatever order the writes had, one of these missed something that it depends on",
-            NoSnapshots => "whatever order the writes had, these can't have read from snapshots",
-            NoSerialOrder => "whatever order the writes had, these can't have run one after the other",
-        }
-    }
-
-    /// The weakest level that rules it out, where nothing is asked of the order of transactions.
-    const fn rules_out(self) -> Level {
-        match self {
-            GarbageRead | DuplicateElements | G0 => Level::ReadUncommitted,
-            IncompatibleOrder | Internal | G1a | DirtyUpdate | G1b | G1c => Level::ReadCommitted,
-            LostUpdate => Level::CursorStability,
-            NonMonotonicView => Level::MonotonicAtomicView,
-            NonRepeatableRead | FracturedRead => Level::ReadAtomic,
-            CausalityViolation => Level::Causal,
-            GSingle | NoVersionOrder => Level::ConsistentView,
-            GNonadjacent | NoSnapshots => Level::SnapshotIsolation,
-            G2Item | NoSerialOrder => Level::Serializable,
-        }
-    }
-
-    /// The weakest level of all that rules it out, if it needs this order.
-    pub const fn level(self, order: Order) -> Level {
-        match (order, self.rules_out()) {
-            (Order::Free, level) => level,
-            (Order::Session, Level::Serializable) => Level::SessionSerializable,
-            (Order::Session, Level::SnapshotIsolation) => Level::SessionSnapshotIsolation,
-            (Order::Session, Level::ConsistentView) => Level::ParallelSnapshotIsolation,
-            (Order::Session, Level::ReadAtomic) => Level::SessionReadAtomic,
-            (Order::Session, Level::Causal) => Level::Causal,
-            (Order::Session, _) => Level::SessionMonotonicAtomicView,
-            (Order::RealTime, Level::Serializable) => Level::StrictSerializable,
-            (Order::RealTime, _) => Level::StrongSnapshotIsolation,
-        }
-    }
-}
+use crate::history;
 
 /// One step of a cycle: the first transaction comes before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -265,7 +110,7 @@ impl Evidence {
             Evidence::Pair { first, second, .. } => vec![*first, *second],
             Evidence::Together(transactions) => transactions.clone(),
         };
-        all.retain(|transaction| *transaction != crate::NONE);
+        all.retain(|transaction| *transaction != history::NONE);
         all.sort_unstable();
         all.dedup();
         all

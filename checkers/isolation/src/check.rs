@@ -3,50 +3,18 @@
 use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
-use crate::anomaly::{Anomaly, Evidence, Phenomenon};
+use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
+
+use crate::anomaly::{self, Anomaly, Evidence};
 use crate::components::{Clock, Components};
 use crate::cycles::{Close, Cycle, EFFORT, OutOfTime, Shape, Tangle, Walk};
 use crate::facts::{Dependencies, Facts, Lasting};
 use crate::graph::{Graph, Mask, Why};
 use crate::history::{History, Kind};
-use crate::justify;
-use crate::level::{Level, Levels, Order};
+use crate::limits::{Bounds, Limits};
 use crate::orders::{self, Answer, Rule};
-use crate::part;
 use crate::weak::{self, Outcome, View};
-
-/// What checking may cost.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Limits {
-    /// When to stop. What isn't decided by then is neither held nor violated.
-    pub until: Option<Instant>,
-}
-
-/// The time and memory that a check may use.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Bounds {
-    pub(crate) until: Option<Instant>,
-    /// Bytes for the search for a version order, which is the only part that needs more than linear memory.
-    pub(crate) memory: usize,
-}
-
-impl Bounds {
-    pub(crate) fn passed(self) -> bool {
-        self.until.is_some_and(|until| Instant::now() >= until)
-    }
-
-    /// The same bounds, ending after `time` at the latest.
-    pub(crate) fn within(self, time: Duration) -> Bounds {
-        let end = Instant::now() + time;
-        Bounds { until: Some(self.until.map_or(end, |until| until.min(end))), ..self }
-    }
-}
-
-impl From<Limits> for Bounds {
-    fn from(limits: Limits) -> Bounds {
-        Bounds { until: limits.until, memory: 1 << 30 }
-    }
-}
+use crate::{justify, subhistory};
 
 /// What a history shows.
 #[derive(Clone, Debug, Default)]
@@ -283,7 +251,7 @@ impl Check<'_, '_> {
         }
     }
 
-    fn tell(&mut self, links: Vec<crate::Link>, count: usize) {
+    fn tell(&mut self, links: Vec<anomaly::Link>, count: usize) {
         let (phenomenon, order) = justify::name(&links);
         let evidence = Evidence::Cycle(links);
         self.report.anomalies.push(Anomaly { phenomenon, order, count, evidence });
@@ -358,7 +326,7 @@ impl Check<'_, '_> {
                     }
                 }
                 Answer::Fails(core) => {
-                    let evidence = part::smallest(facts.history, core, rule, level.order(), self.limits);
+                    let evidence = subhistory::smallest(facts.history, core, rule, level.order(), self.limits);
                     self.violates(level);
                     let (order, evidence) = (level.order(), Evidence::Together(evidence));
                     self.report.anomalies.push(Anomaly { phenomenon, order, count: 1, evidence });

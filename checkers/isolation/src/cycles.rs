@@ -7,11 +7,12 @@
 
 use std::time::Instant;
 
+use duress_checker_api::isolation::Order;
+
 use crate::components::{Clock, Components};
 use crate::graph::{Graph, Mask, Why};
 use crate::history::NONE;
-use crate::level::Order;
-use crate::weak::Deadline;
+use crate::weak::deadline::Deadline;
 
 /// Kinds of cycles, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,16 +1,13 @@
 //! What transactions saw and left behind: external reads, final writes, and who follows whom in each
 //! key's order of versions.
 
-mod prefetch;
-
 use std::ops::Range;
 
-use crate::anomaly::{Anomaly, Evidence, Phenomenon};
+use duress_checker_api::isolation::{Order, Phenomenon};
+
+use crate::anomaly::{Anomaly, Evidence};
 use crate::graph::{Edges, Why};
 use crate::history::{End, History, NONE, What};
-use crate::level::Order;
-
-pub(crate) use self::prefetch::{BLOCK, prefetch};
 
 /// One key and one of its versions; of a read, [`NONE`] is the state before the first write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,7 +116,7 @@ pub(crate) struct Facts<'h> {
     pub(crate) first: Vec<u32>,
     /// Sorted by key.
     pub(crate) tails: Vec<Tail>,
-    /// Sorted pairs of an earlier and a later version that follow from the history's [`KeyOrder`](crate::KeyOrder).
+    /// Sorted pairs of an earlier and a later version that follow from the history's [`KeyOrder`](duress_checker_api::isolation::KeyOrder).
     pub(crate) assumed: Vec<(u32, u32)>,
     /// Each version's position in the longest list read of its key; [`NONE`] if it is in no such list.
     pub(crate) positions: Vec<u32>,

@@ -1,10 +1,10 @@
 //! Labelled histories from a seed: clients of a simulated database that keeps a level and no more, with an
 //! anomaly planted where one is asked for.
 
+use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
 
 use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
-use crate::level::Level;
 use crate::notation::{self, Names};
 use crate::planted::{PLANTED, Planted};
 

@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use crate::keys::KeyOrder;
+use duress_checker_api::isolation::KeyOrder;
 
 /// No transaction, no version: the largest number.
 pub const NONE: u32 = u32::MAX;

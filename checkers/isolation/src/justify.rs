@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::anomaly::{Because, Evidence, Link, Phenomenon};
-use crate::causal::Past;
+use duress_checker_api::isolation::{Order, Phenomenon};
+
+use crate::anomaly::{Because, Evidence, Link};
 use crate::cycles::Cycle;
 use crate::facts::Facts;
 use crate::graph::Why;
 use crate::history::{End, Kind, NONE, What};
-use crate::level::Order;
 use crate::weak::Forced;
+use crate::weak::causal::Past;
 
 /// A cycle as links between transactions, nodes that stand for several left out.
 pub(crate) fn links(facts: &Facts<'_>, forced: &[Forced], cycle: &Cycle) -> Vec<Link> {

@@ -6,24 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::anomaly::{Evidence, Phenomenon};
+use duress_checker_api::isolation::{KeyOrder, Phenomenon};
+
+use crate::anomaly::Evidence;
 use crate::facts::Facts;
 use crate::history::{End, NONE};
-
-/// A promise of the database about each single register. Each variant includes the ones before it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum KeyOrder {
-    /// No promise.
-    #[default]
-    Unknown,
-    /// A transaction's write is later than the versions of that key that it read before.
-    WritesFollowReads,
-    /// A session never accesses an older version of a key than it accessed before.
-    Sequential,
-    /// A transaction never accesses an older version of a key than one that completed before it began.
-    Linearizable,
-}
 
 /// One transaction's use of one key.
 #[derive(Clone, Copy)]

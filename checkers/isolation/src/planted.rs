@@ -1,6 +1,6 @@
 //! One small history for each anomaly: what is planted into generated ones, and what tests explain.
 
-use crate::level::Level;
+use duress_checker_api::isolation::Level;
 
 /// An anomaly that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

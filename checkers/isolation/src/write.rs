@@ -2,7 +2,7 @@
 
 use duress_core::history::{Function, Moment, Op, Operation, Outcome, Process, Value};
 
-use crate::history::{End, History, NONE, Step, What};
+use crate::history::{self, End, History, NONE, Step, What};
 
 /// The transactions as operations: keys are numbered from zero, the values of each key from one. Lines are
 /// counted as if every invocation and end had one. O(n log n).
@@ -13,7 +13,7 @@ pub fn operations(history: &History) -> Vec<Operation> {
         next[*key as usize]
     };
     let values: Vec<i64> = history.key_of.iter().map(value).collect();
-    let ends = |at: &crate::Transaction| [Some(at.invoked), Some(at.completed).filter(|end| *end != NONE)];
+    let ends = |at: &history::Transaction| [Some(at.invoked), Some(at.completed).filter(|end| *end != NONE)];
     let mut entries: Vec<u32> = history.transactions.iter().flat_map(ends).flatten().collect();
     entries.sort_unstable();
     let moment = |index: u32| {
@@ -22,7 +22,7 @@ pub fn operations(history: &History) -> Vec<Operation> {
     };
     let written = |step: &Step, seen: bool| {
         let (verb, value) = match step.what {
-            What::Write(version) if history.kind == crate::Kind::Register => {
+            What::Write(version) if history.kind == history::Kind::Register => {
                 ("w", Value::Int(values[version as usize]))
             }
             What::Write(version) => ("append", Value::Int(values[version as usize])),
@@ -35,7 +35,7 @@ pub fn operations(history: &History) -> Vec<Operation> {
         };
         Value::Vector(vec![Value::keyword(verb), Value::Int(step.key.into()), value])
     };
-    let operation = |(at, transaction): (usize, &crate::Transaction)| {
+    let operation = |(at, transaction): (usize, &history::Transaction)| {
         let steps = history.steps(at as u32);
         let outcome = match transaction.end {
             End::Committed => Outcome::Ok,

@@ -8,11 +8,12 @@ mod todc;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use duress_checkers::Budget;
-use duress_checkers::engine::{self, History, Operation};
-use duress_checkers::generate::registers;
-use duress_checkers::wgl::Outcome;
+use duress_checker_api::Budget;
+use duress_core::history::registers::{History, Operation};
 use duress_core::seed::Seed;
+use duress_linearizability::engine;
+use duress_linearizability::search::Outcome;
+use duress_synth::registers;
 use nix::sys::resource::{Resource, setrlimit};
 
 /// What a checker may spend on one history.
@@ -136,7 +137,7 @@ fn by_key(history: &History) -> Vec<Vec<Operation>> {
 
 /// What a register holds after an operation, if it may have been there.
 fn step(operation: &Operation, held: u32) -> Option<u32> {
-    use duress_checkers::engine::{Action, PENDING};
+    use duress_core::history::registers::{Action, PENDING};
     match operation.action {
         Action::Read(value) => (value == held || operation.returned == PENDING).then_some(held),
         Action::Differs(value) => (value != held || operation.returned == PENDING).then_some(held),

@@ -1,16 +1,18 @@
 //! Searches for prohibited anomalies that do not correspond to a [`Level`].
 
+use duress_checker_api::isolation::rules::{Anomalies, ORDERS};
+use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
+
 use super::Undecided;
-use crate::anomaly::{Anomaly, Evidence, Phenomenon};
-use crate::check::{Bounds, Report, check_within};
+use crate::anomaly::{Anomaly, Evidence};
+use crate::check::{Report, check_within};
 use crate::components::Clock;
 use crate::cycles::{EFFORT, OutOfTime, Shape, Tangle};
 use crate::facts::{Facts, Lasting};
 use crate::graph::Graph;
 use crate::history::History;
 use crate::justify;
-use crate::level::{Level, Levels, Order};
-use crate::rules::{Anomalies, ORDERS};
+use crate::limits::Bounds;
 
 /// A prohibited anomaly that is not allowed and that the levels of `report` do not rule out.
 pub(super) fn find(

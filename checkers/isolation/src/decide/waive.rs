@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::anomaly::Phenomenon::{self, *};
+use duress_checker_api::isolation::Order;
+use duress_checker_api::isolation::Phenomenon::{self, *};
+use duress_checker_api::isolation::rules::Anomalies;
+
 use crate::history::{End, History, NONE, What};
-use crate::level::Order;
-use crate::rules::Anomalies;
 
 const WAIVABLE: [Phenomenon; 6] = [Internal, GarbageRead, G1a, G1b, DuplicateElements, NonRepeatableRead];
 

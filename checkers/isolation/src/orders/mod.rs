@@ -14,16 +14,16 @@
 //! Snapshots become an order, too: of the beginnings and commits of transactions. Who read a version began
 //! before the next one was committed; of two that write a key one began after the other's commit.
 
-mod puzzle;
-mod rehearse;
+mod constraints;
+mod greedy;
 mod saturate;
 mod search;
 
-use crate::check::Bounds;
-use crate::facts::Facts;
-use crate::level::Order;
+use duress_checker_api::isolation::Order;
 
-use self::puzzle::Puzzle;
+use self::constraints::Puzzle;
+use crate::facts::Facts;
+use crate::limits::Bounds;
 
 /// What an order of transactions has to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub(crate) fn decide(facts: &Facts<'_>, rule: Rule, order: Order, bounds: Bounds
 
 /// Runs the three stages. `Err` is an answer that came before the last stage.
 fn stages(mut puzzle: Puzzle<'_, '_>, bounds: Bounds) -> Result<Answer, Answer> {
-    let guess = |puzzle: &Puzzle<'_, '_>| match rehearse::rehearse(puzzle, bounds.until)? {
+    let guess = |puzzle: &Puzzle<'_, '_>| match greedy::rehearse(puzzle, bounds.until)? {
         rehearsed if rehearsed.proven => Err(Answer::Holds(puzzle.transactions(&rehearsed.order))),
         rehearsed => Ok(rehearsed.order),
     };

@@ -4,14 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use crate::check::Bounds;
+use super::Answer;
+use super::constraints::{Pair, Puzzle};
 use crate::components::Components;
 use crate::graph::{Graph, Mask, Why};
 use crate::history::NONE;
-use crate::weak::Deadline;
-
-use super::Answer;
-use super::puzzle::{Pair, Puzzle};
+use crate::limits::Bounds;
+use crate::weak::deadline::Deadline;
 
 /// Reachability between transactions. Real-time moments have rows but no columns, and proxies have neither: a history
 /// with many keys has several times more proxies than transactions.

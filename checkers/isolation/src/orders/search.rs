@@ -10,10 +10,10 @@ use std::time::Instant;
 
 use batsat::{Callbacks, Lit, Solver, SolverInterface, Theory, TheoryArg, Var, lbool};
 
-use super::puzzle::{Pair, Puzzle};
+use super::constraints::{Pair, Puzzle};
 use super::{Answer, Rule};
 use crate::history::NONE;
-use crate::weak::Deadline;
+use crate::weak::deadline::Deadline;
 
 /// An estimate of the memory for one pair: its variable in the solver, and its edges.
 pub(super) const BYTES_PER_PAIR: u64 = 128;

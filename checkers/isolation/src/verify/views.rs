@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use duress_checker_api::isolation::{Level, Order};
+
 use super::{Refuted, returned, writers};
 use crate::history::{End, History, Kind, NONE, Step, What};
-use crate::level::{Level, Order};
 
 /// Why the confirmation ended early.
 enum Stop {

@@ -1,0 +1,90 @@
+//! The state of the target at the start of a history.
+
+use duress_core::history::Value;
+use duress_core::plugin::Opt;
+
+/// How things are when a history begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Initial {
+    /// As each judge says: registers hold nothing, sets are empty, locks are free.
+    #[default]
+    Usual,
+    /// Nobody knows: whatever explains the history is allowed.
+    Any,
+    /// So. In a history with keys a map says it key by key; keys that are not in it begin as usual.
+    Given(Value),
+}
+
+impl Initial {
+    /// What is given of a key, or of all where there are none.
+    pub fn of(&self, key: Option<&Value>) -> Option<&Value> {
+        match (self, key) {
+            (Initial::Given(Value::Map(by_key)), Some(key)) => {
+                by_key.iter().find(|(known, _)| is_same(known, key)).map(|(_, value)| value)
+            }
+            (Initial::Given(value), _) => Some(value),
+            _ => None,
+        }
+    }
+}
+
+impl std::str::FromStr for Initial {
+    type Err = String;
+
+    /// `any`; a value as histories have it, in EDN or JSON, in which a bare word is a text; or `x=0,y=0` for a map.
+    fn from_str(text: &str) -> Result<Initial, String> {
+        // As EDN, {"x":0} is a map from "x" to :0.
+        if let Some(json) = Value::from_json(text).filter(|_| text.starts_with('{')) {
+            return Ok(Initial::Given(json));
+        }
+        let value = |text: &str| match text.trim().parse::<Value>()? {
+            Value::Symbol(word) => Ok::<_, String>(Value::Text(word)),
+            other => Ok(other),
+        };
+        if text == "any" {
+            return Ok(Initial::Any);
+        }
+        if !text.contains('=') || text.starts_with(['"', '{', '[', '(', '#']) {
+            return value(text).map(Initial::Given);
+        }
+        let pair = |pair: &str| match pair.split_once('=') {
+            Some((key, held)) => Ok((value(key)?, value(held)?)),
+            None => Err(format!("{pair} is no key=value")),
+        };
+        let pairs = text.split(',').map(pair).collect::<Result<_, String>>()?;
+        Value::map(pairs).map(Initial::Given).map_err(|twice| format!("{twice} is there twice"))
+    }
+}
+
+/// What a scenario says of how things begin.
+pub const INITIAL: Opt = Opt::text(
+    "initial",
+    "a value, a map such as x=0,y=0, or any",
+    |text| text.parse::<Initial>().is_ok(),
+    "nil",
+    "What there is at first; any if nobody knows.",
+)
+.unset();
+
+/// Whether two values name the same thing: `x`, `"x"` and `:x` do, and `1` and `"1"`.
+pub fn is_same(a: &Value, b: &Value) -> bool {
+    let name = |value: &Value| match value {
+        Value::Text(name) | Value::Keyword(name) | Value::Symbol(name) => Some(name.to_string()),
+        Value::Int(number) => Some(number.to_string()),
+        _ => None,
+    };
+    a == b || name(a).is_some_and(|a| name(b) == Some(a))
+}
+
+/// All values that [name the same thing](is_same), the value itself among them.
+pub(crate) fn spellings(value: &Value) -> Vec<Value> {
+    let name = match value {
+        Value::Text(name) | Value::Keyword(name) | Value::Symbol(name) => name.clone(),
+        Value::Int(number) => number.to_string().into(),
+        other => return vec![other.clone()],
+    };
+    let number = name.parse::<i64>().ok().filter(|number| number.to_string() == name).map(Value::Int);
+    let mut all = vec![Value::Text(name.clone()), Value::Keyword(name.clone()), Value::Symbol(name)];
+    all.extend(number);
+    all
+}

@@ -1,0 +1,37 @@
+//! The interface between checkers and the rest of Duress.
+//!
+//! A [`Judge`] reads a [`Run`] and returns a [`Report`]; [`check_all`] combines several reports into [`Results`].
+//! Checkers are pure and deterministic: they know nothing of targets, backends or rendering, and the number of threads
+//! never changes a report. Their only clock is the [`Budget`]'s deadline. Exhausting the budget makes a verdict
+//! [`Unknown`](Verdict::Unknown), never [`Invalid`](Verdict::Invalid).
+//!
+//! The crate root has everything needed to run a checker. The modules help to implement one.
+
+mod budget;
+mod checker;
+pub mod coverage;
+pub mod excerpt;
+pub mod initial;
+pub mod isolation;
+mod lock_op;
+pub mod nil_reads;
+pub mod operation;
+pub mod packed;
+mod read_back;
+mod register_op;
+mod report;
+mod run;
+mod runner;
+pub mod stored_keys;
+pub mod text;
+pub mod values;
+
+pub use self::budget::{Budget, Deadline, Limit};
+pub use self::checker::{Judge, Part, Settings};
+pub use self::coverage::Coverage;
+pub use self::initial::Initial;
+pub use self::lock_op::LockOp;
+pub use self::register_op::RegisterOp;
+pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
+pub use self::run::{FaultSpan, Run, Span};
+pub use self::runner::{check_all, judge, of_the_workload, unfinished};

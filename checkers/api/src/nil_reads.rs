@@ -1,0 +1,71 @@
+//! Keeps missing values from passing as a valid history.
+//!
+//! Under Knossos's convention a successful read of `nil` is discarded. Reports count those reads, and a history is not
+//! valid if no other read remains or if it has no values at all.
+
+use duress_core::history::{Known, Operation, Outcome, Value};
+
+use crate::report::{Class, Report, Verdict};
+use crate::run::Run;
+use crate::text;
+
+/// The start of the report's line about discarded reads.
+const NOTE: &str = "Discarded reads of nil: ";
+
+/// The successful reads of a history.
+#[derive(Clone, Copy, Default)]
+pub struct Reads {
+    /// The number of reads that were checked.
+    pub used: usize,
+    /// The number of reads of `nil` that were discarded.
+    pub discarded: usize,
+}
+
+impl Reads {
+    /// Records the discarded reads in a report, in place of any earlier count.
+    pub fn account(self, report: &mut Report) {
+        if self.discarded == 0 {
+            return;
+        }
+        let all = self.used + self.discarded;
+        if self.used == 0 {
+            downgrade(report, "Every read returned nil and was discarded: nothing to judge.");
+        }
+        report.figure("discarded_reads", self.discarded as f64);
+        report.explanation.retain(|line| !line.starts_with(NOTE));
+        report.explanation.push(format!(
+            "{NOTE}{} of {}. Use --nil-read unset if nil means that there was no value.",
+            self.discarded,
+            text::count(all, "read")
+        ));
+    }
+}
+
+/// Applies both rules to the report on a history.
+pub fn account(run: &Run<'_>, report: &mut Report) {
+    let mut reads = Reads::default();
+    for read in run.operations.iter().filter(|operation| operation.op.f.reads() && operation.outcome == Outcome::Ok) {
+        match read.known(run.conventions) {
+            Known::Nothing => reads.discarded += 1,
+            _ => reads.used += 1,
+        }
+    }
+    reads.account(report);
+    // Lock operations have no values by nature.
+    let is_lock = |operation: &Operation| {
+        ["acquire", "release", "lock"].iter().any(|word| operation.op.f.name().to_lowercase().contains(word))
+    };
+    let is_blank =
+        |operation: &Operation| operation.op.value.is_nil() && operation.result.as_ref().is_none_or(Value::is_nil);
+    // `exceptions` only counts errors.
+    let uses_values = report.checker != "exceptions";
+    if uses_values && run.foreign && run.operations.iter().all(is_blank) && !run.operations.iter().any(is_lock) {
+        downgrade(report, "No operation has a value: nothing to judge.");
+    }
+}
+
+fn downgrade(report: &mut Report, summary: &str) {
+    if report.verdict == Verdict::Valid {
+        (report.verdict, report.class, report.summary) = (Verdict::Unknown, Some(Class::Inconclusive), summary.into());
+    }
+}

@@ -1,0 +1,85 @@
+//! Runs checkers, so that a checker's own failure is never blamed on the target.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use duress_core::history::{Outcome, Phase};
+
+use crate::budget::{Budget, Deadline};
+use crate::checker::{Judge, Settings};
+use crate::report::{Class, Report, Results};
+use crate::run::Run;
+use crate::{nil_reads, read_back, text};
+
+/// Lets one judge judge. One that panics yields an unknown verdict of class
+/// [`Class::Infrastructure`].
+pub fn judge(judge: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
+    // The judge is not used again, so nothing it left half done can be seen.
+    catch_unwind(AssertUnwindSafe(|| judge.judge(run, settings)))
+        .unwrap_or_else(|panic| crashed(judge.name(), panic.as_ref()))
+}
+
+/// Runs every judge and puts the reports together. The budget's time is shared: a judge gets what
+/// the ones before it have left. A run with final reads also gets a `read-back` report. A run that is [unfinished] is never valid.
+pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) -> Results {
+    let deadline = Deadline::after(settings.budget.time);
+    let check = |one: &dyn Judge| {
+        let budget = Budget { time: deadline.remaining(), ..settings.budget };
+        judge(one, run, &Settings { budget, ..settings.clone() })
+    };
+    let reports = judges.iter().map(|judge| check(judge.as_ref()));
+    Results::of(reports.chain(read_back::check(run)).chain(unfinished(run)).collect())
+}
+
+/// What is said of a run of ours that did not come to its end, or whose target did not come back when
+/// everything was healed: that what it would still have shown is not known. `None` if all is well, or if
+/// the history was made elsewhere, where nobody notes such things.
+pub fn unfinished(run: &Run<'_>) -> Option<Report> {
+    if run.foreign {
+        return None;
+    }
+    if !run.complete {
+        let said = format!("The run was cut short after {}: what it would still have shown is not known.", run.end);
+        return Some(Report::unknown("complete", Class::Inconclusive, said));
+    }
+    // Of histories without phases nobody can tell.
+    run.phases.iter().find(|(phase, ..)| matches!(phase, Phase::Main | Phase::Recovery))?;
+    let last = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final).map(|(_, _, at)| *at);
+    let said = match last {
+        None => "not every node answered again".to_string(),
+        Some(last) => {
+            let asked = run.operations.iter().zip(&run.spans).rev().take_while(|(_, span)| span.invoked > last);
+            let outcomes: Vec<Outcome> = asked.map(|(operation, _)| operation.outcome).collect();
+            if outcomes.is_empty() || outcomes.contains(&Outcome::Ok) {
+                return None;
+            }
+            format!("none of {} succeeded", text::count(outcomes.len(), "last question"))
+        }
+    };
+    let said = format!("Everything was healed, and {said}: what the target still holds is not known.");
+    Some(Report::unknown("complete", Class::Unavailable, said))
+}
+
+fn crashed(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
+    let said = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| panic.downcast_ref::<&'static str>().copied())
+        .unwrap_or("no message");
+    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker itself failed."));
+    report.explanation.push(format!("It panicked: {said}"));
+    report.explanation.push("This is a fault of the harness; it says nothing about the target.".into());
+    report
+}
+
+/// Judges what a workload asked, without what the harness asked by itself.
+pub fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) -> Report {
+    let without_probes = history.without_probes();
+    let own = without_probes.as_ref().map_or(history, |(own, _)| own);
+    let mut report = judge(own);
+    nil_reads::account(own, &mut report);
+    report.cover_operations(own.operations.len());
+    if let Some((_, numbers)) = &without_probes {
+        report.renumber(numbers);
+    }
+    report
+}

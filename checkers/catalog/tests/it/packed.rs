@@ -1,0 +1,81 @@
+//! Compares the reports on packed rows with those of the ordinary checkers, on random histories of faulty containers.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use duress_catalog::models::{check_packed, named};
+use duress_checker_api::{Run, Settings, Verdict};
+use duress_core::seed::Seed;
+use duress_formats::{Options, compact};
+
+/// Four clients of a container. Depending on the seed it loses, repeats, reorders or invents elements.
+fn history(seed: u64, model: &str) -> String {
+    let draw = |what: u64, step: u64, below: u64| Seed(seed).decide(&[what, step]).below(below);
+    let (put, take) = match model {
+        "stack" => ("push", "pop"),
+        "priority-queue" => ("insert", "extract-min"),
+        _ => ("enqueue", "dequeue"),
+    };
+    let (mut text, mut items, mut open) = (String::new(), Vec::new(), [None; 4]);
+    for step in 0..160 {
+        let process = draw(0, step, 4) as usize;
+        let Some(argument) = open[process].take() else {
+            let argument = (draw(1, step, 5) < 2 && step < 130).then_some(step * 37 % 211);
+            open[process] = Some(argument);
+            let (f, value) = argument.map_or((take, "nil".into()), |value| (put, value.to_string()));
+            writeln!(text, "{{:process {process}, :type :invoke, :f :{f}, :value {value}}}").unwrap();
+            continue;
+        };
+        let fault = if draw(2, step, 16) == 0 { seed % 8 } else { 0 };
+        let outcome = match draw(3, step, 24) {
+            0 => ":fail, :error :refused",
+            1 if seed.is_multiple_of(3) => ":info",
+            2 if fault == 5 => ":fail, :error :empty",
+            _ => ":ok",
+        };
+        let next = match model {
+            "stack" => items.len().wrapping_sub(1),
+            "priority-queue" => (0..items.len()).min_by_key(|at| items[*at]).unwrap_or(0),
+            _ => 0,
+        };
+        let value = match (argument, fault) {
+            _ if outcome.starts_with(":fail") && fault != 6 => argument,
+            (Some(_), 1) => argument,
+            (Some(value), _) => {
+                items.push(value);
+                argument
+            }
+            (None, 2) => items.get(next).copied(),
+            (None, 3) if items.len() > 1 => Some(items.remove(items.len() / 2)),
+            (None, 4) => Some(step),
+            (None, _) => (next < items.len()).then(|| items.remove(next)),
+        };
+        let (f, value) = (argument.map_or(take, |_| put), value.map_or("nil".into(), |value| value.to_string()));
+        writeln!(text, "{{:process {process}, :type {outcome}, :f :{f}, :value {value}}}").unwrap();
+    }
+    text
+}
+
+#[test]
+fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
+    // Only long texts are packed.
+    let padding = format!(";{}\n", " ".repeat(300 << 10)).repeat(2);
+    let (settings, mut compared) = (Settings::default(), BTreeSet::new());
+    for (seed, container) in (0..72).zip(["queue", "queue", "stack", "queue", "priority-queue"].into_iter().cycle()) {
+        let text = history(seed, container);
+        let packed = compact::read((text.clone() + &padding).as_bytes(), None, &Options::default()).unwrap();
+        for model in [container, "total-queue", "bag"] {
+            let Some(report) = check_packed(model, &packed, &settings) else { continue };
+            let ordinary =
+                duress_checker_api::judge(named(model).unwrap(), &Run::imported(packed.expanded()), &settings);
+            assert_eq!(report, ordinary, "seed {seed}\n{text}");
+            compared.insert((model, report.verdict));
+        }
+    }
+    for model in ["queue", "stack", "priority-queue", "bag", "total-queue"] {
+        assert!(
+            compared.contains(&(model, Verdict::Valid)) && compared.contains(&(model, Verdict::Invalid)),
+            "{compared:?}"
+        );
+    }
+}

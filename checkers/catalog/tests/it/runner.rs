@@ -1,0 +1,107 @@
+//! Reports put together.
+
+use duress_checker_api::{Class, Judge, Report, Results, Run, Settings, Verdict, check_all};
+use duress_checker_fixtures::parse;
+use duress_core::history::Event;
+use duress_health::stats;
+
+struct Fixed(Report);
+
+impl Judge for Fixed {
+    fn name(&self) -> &'static str {
+        "fixed"
+    }
+    fn about(&self) -> &'static str {
+        "says what it is told to"
+    }
+    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+        self.0.clone()
+    }
+}
+
+struct Panics;
+
+impl Judge for Panics {
+    fn name(&self) -> &'static str {
+        "panics"
+    }
+    fn about(&self) -> &'static str {
+        "panics"
+    }
+    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        panic!("operation {} is odd", run.operations.len())
+    }
+}
+
+fn results(checkers: Vec<Box<dyn Judge>>) -> Results {
+    let events = parse("1 c1/n1 read x : 1 2 ok 1");
+    let run = Run::new(&events, false).unwrap();
+    check_all(&run, &checkers, &Settings::default())
+}
+
+#[test]
+fn a_panic_is_the_harness_s_fault() {
+    let found = results(vec![Box::new(Panics), Box::new(Fixed(Report::valid("fixed", "fine")))]);
+    assert_eq!((found.verdict, found.class), (Verdict::Unknown, Some(Class::Infrastructure)));
+    assert_eq!(found.reports.len(), 2);
+    assert_eq!(found.reports[0].explanation[0], "It panicked: operation 1 is odd");
+}
+
+#[test]
+fn invalid_beats_unknown_beats_valid() {
+    let (valid, invalid) = (Report::valid("a", ""), Report::invalid("b", ""));
+    let unknown = Report::unknown("c", Class::Unavailable, "");
+    let all = |reports: &[&Report]| {
+        let found = results(reports.iter().map(|r| Box::new(Fixed((*r).clone())) as Box<dyn Judge>).collect());
+        (found.verdict, found.class)
+    };
+    assert_eq!(all(&[&valid, &valid]), (Verdict::Valid, None));
+    assert_eq!(all(&[&valid, &unknown]), (Verdict::Unknown, Some(Class::Unavailable)));
+    assert_eq!(all(&[&unknown, &invalid, &valid]), (Verdict::Invalid, Some(Class::Bug)));
+    assert_eq!(all(&[]), (Verdict::Unknown, Some(Class::Inconclusive)));
+}
+
+#[test]
+fn results_survive_being_stored() {
+    let found = results(vec![
+        Box::new(stats::Stats { min_ok: 1 }),
+        Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses: 0 }),
+        Box::new(Panics),
+    ]);
+    let text = serde_json::to_string(&found).unwrap();
+    assert_eq!(serde_json::from_str::<Results>(&text).unwrap(), found);
+    assert!(text.contains(r#""verdict":"unknown""#), "{text}");
+}
+
+#[test]
+fn a_run_that_was_cut_short_is_never_valid() {
+    let events = parse("1 c1/n1 read x : 1 2 ok 1");
+    let interrupted = parse("1 c1/n1 read x : 1 2 ok 1\ncut short");
+    let found = |events: &[Event], last_line_cut_off: bool, said: &Report| {
+        let judges: Vec<Box<dyn Judge>> = vec![Box::new(Fixed(said.clone()))];
+        let results = check_all(&Run::new(events, last_line_cut_off).unwrap(), &judges, &Settings::default());
+        (results.verdict, results.class)
+    };
+    let (valid, invalid) = (Report::valid("fixed", ""), Report::invalid("fixed", ""));
+    assert_eq!(found(&events, false, &valid), (Verdict::Valid, None));
+    assert_eq!(found(&events, true, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));
+    assert_eq!(found(&interrupted, false, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));
+    // What was broken by then stays broken.
+    assert_eq!(found(&interrupted, false, &invalid), (Verdict::Invalid, Some(Class::Bug)));
+}
+
+#[test]
+fn a_run_whose_target_did_not_come_back_is_never_valid() {
+    let found = |text: &str| {
+        let judges: Vec<Box<dyn Judge>> = vec![Box::new(Fixed(Report::valid("fixed", "")))];
+        let results = check_all(&Run::new(&parse(text), false).unwrap(), &judges, &Settings::default());
+        (results.verdict, results.class)
+    };
+    let away = (Verdict::Unknown, Some(Class::Unavailable));
+    let main = "phase main : 0\n1 c1/n1 read x : 1 2 ok 1\nphase recovery : 10\n";
+    assert_eq!(found(main), away, "not every node answered again");
+    assert_eq!(found(&format!("{main}phase final : 20")), (Verdict::Valid, None), "there was nothing to ask");
+    let last = "phase final : 20\n2 c1/n1 read x : 21 22 info timeout\n3 c1/n2 read x : 21 25";
+    assert_eq!(found(&format!("{main}{last} info timeout")), away, "nobody answered the last questions");
+    assert_eq!(found(&format!("{main}{last} ok 1")), (Verdict::Valid, None));
+}

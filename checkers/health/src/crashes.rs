@@ -1,0 +1,72 @@
+//! Did a node or one of its sidecars exit, without being asked to and without a fault that explains it?
+
+use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_core::history::observed::SidecarExit;
+use duress_core::history::{EventKind, Phase, Time};
+
+/// Checks that no node or sidecar exited unexpectedly. An exit after a disk failure or under a resource limit is
+/// expected, and so is any exit if the scenario says `ends: expected`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeEnds;
+
+/// The fault kind under which the unexpected exit of a node is recorded.
+const EXIT: &str = "exit";
+
+/// The unexpected exits of nodes and sidecars in order: when each happened, and its description.
+fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
+    let nodes = run.faults.iter().filter(|fault| fault.kind == EXIT);
+    let nodes = nodes.map(|fault| (fault.start.unwrap_or_default(), fault.what.clone()));
+    let sidecars = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Fact(fact) => {
+            let exit = SidecarExit::from_fact(fact).filter(|exit| !exit.expected)?;
+            Some((event.time, describe(&exit)))
+        }
+        _ => None,
+    });
+    let mut exits: Vec<_> = nodes.chain(sidecars).collect();
+    exits.sort_by_key(|(at, _)| *at);
+    for (at, what) in &mut exits {
+        what.push_str(&format!(" (at {})", text::span(at.duration())));
+    }
+    exits
+}
+
+fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
+    let how = match status {
+        129..=192 => format!("was killed by signal {}", status - 128),
+        _ => format!("exited with status {status}"),
+    };
+    format!("The sidecar {name} of {node} {how}; see nodes/{node}/{name}.log")
+}
+
+impl Judge for NodeEnds {
+    fn name(&self) -> &'static str {
+        "node-ends"
+    }
+
+    fn about(&self) -> &'static str {
+        "no node or sidecar exited unexpectedly: any operations"
+    }
+
+    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let exits = exits(run);
+        let main = run.phase_start(Phase::Main);
+        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
+        let mut report = match exits.as_slice() {
+            [] => Report::valid(self.name(), "No node ended by itself."),
+            // A program that does not start is a fault of the scenario or the machine.
+            [(_, first), ..] if exits.iter().all(|(at, _)| during_start_up(*at)) => {
+                Report::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))
+            }
+            [(_, only)] => Report::invalid(self.name(), only.clone()),
+            [(_, first), ..] => {
+                Report::invalid(self.name(), format!("{} unexpected exits; the first: {first}", exits.len()))
+            }
+        };
+        let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
+        report.cover("nodes watched", nodes, nodes);
+        report.figure("ends", exits.len() as f64);
+        report.explanation = exits.into_iter().skip(1).map(|(_, what)| what).collect();
+        report
+    }
+}

@@ -1,0 +1,9 @@
+//! Checkers that apply to any workload: whether faults were verified, nodes crashed or logged failures, and enough
+//! operations succeeded.
+
+pub mod crashes;
+pub mod faults;
+pub mod log_patterns;
+pub mod maelstrom;
+pub mod service_level;
+pub mod stats;

@@ -1,0 +1,214 @@
+//! The `log-patterns` checker: searches the logs of nodes and their sidecars for crashes that no client saw.
+//!
+//! Jepsen's `log-file-pattern` checker does the same with one expression that the test supplies. Logs are not part of a
+//! history, so the caller opens them and passes them to a [`Search`].
+
+mod expected;
+mod scan;
+mod signatures;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, Read};
+use std::time::Duration;
+
+use duress_checker_api::{Class, Deadline, FaultSpan, Limit, Report, text};
+use regex_lite::Regex;
+
+use self::expected::Causes;
+use self::scan::{Match, Progress};
+
+/// The name of the checker.
+pub const NAME: &str = "log-patterns";
+
+/// At most this many lines of each category are quoted in a report.
+const MAX_QUOTED: usize = 10;
+/// A quoted line is cut after this many characters.
+const MAX_WIDTH: usize = 200;
+
+/// One log to search.
+#[derive(Debug)]
+pub struct Log<'a, R> {
+    /// The node that the log belongs to.
+    pub node: &'a str,
+    /// The name of the log in the report, such as `n1` or `n1/sentinel.log`.
+    pub name: &'a str,
+    /// Its size in bytes.
+    pub size: u64,
+    /// Its contents, or the reason why it cannot be opened.
+    pub contents: io::Result<R>,
+}
+
+/// A search through all logs of a run. It takes time linear in their size, and constant memory.
+#[derive(Debug)]
+pub struct Search<'a> {
+    added: Vec<Regex>,
+    ignored: Vec<Regex>,
+    faults: &'a [FaultSpan],
+    deadline: Deadline,
+    tally: Tally,
+}
+
+impl<'a> Search<'a> {
+    /// Starts a search for the built-in crash signatures and the regular expressions in `add`. Lines that match one in
+    /// `ignore` do not count, nor do aborts that one of `faults` explains. The search gives up after `time`.
+    ///
+    /// # Errors
+    /// If a pattern is not a regular expression.
+    pub fn new(add: &[String], ignore: &[String], faults: &'a [FaultSpan], time: Duration) -> Result<Self, String> {
+        let compile = |patterns: &[String]| -> Result<Vec<Regex>, String> {
+            patterns.iter().map(|text| Regex::new(text).map_err(|error| format!("`{text}`: {error}"))).collect()
+        };
+        let (added, ignored) = (compile(add)?, compile(ignore)?);
+        Ok(Search { added, ignored, faults, deadline: Deadline::after(time), tally: Tally::default() })
+    }
+
+    /// Searches one log from its first byte to its last.
+    pub fn search(&mut self, log: Log<'_, impl Read>) {
+        let Search { added, ignored, faults, deadline, tally } = self;
+        let causes = Causes::on(log.node, faults);
+        let mut progress = Progress::default();
+        let found = |found: Match<'_>| {
+            let (line, message) = (found.context.line, found.context.message());
+            let quoted = || quote(log.name, found.number, &format!("{} {message}", line.trim()));
+            if ignored.iter().any(|pattern| pattern.is_match(line) || !message.is_empty() && pattern.is_match(message))
+            {
+                tally.ignored += 1;
+            } else if let Some(fault) = causes.explain(&found) {
+                tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
+            } else {
+                tally.failures.push(quoted);
+            }
+        };
+        let scanned = log.contents.and_then(|contents| scan::scan(contents, added, *deadline, &mut progress, found));
+        match scanned {
+            Ok(()) => {}
+            Err(error) if error.kind() == io::ErrorKind::TimedOut && deadline.passed() => tally.out_of_time = true,
+            Err(error) => tally.unreadable.push(|| format!("The log of {} cannot be read: {error}.", log.name)),
+        }
+        tally.logs += 1;
+        tally.lines += progress.lines;
+        tally.searched += progress.bytes;
+        tally.size += progress.bytes.max(usize::try_from(log.size).unwrap_or(usize::MAX));
+    }
+
+    /// The verdict: invalid if a line matched, otherwise unknown if any part of a log was not searched.
+    pub fn report(self) -> Report {
+        self.tally.report()
+    }
+}
+
+/// A count of lines, and the first few of them.
+#[derive(Debug, Default)]
+struct Quotes {
+    count: usize,
+    first: Vec<String>,
+}
+
+impl Quotes {
+    fn push(&mut self, quote: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.first.len() < MAX_QUOTED {
+            self.first.push(quote());
+        }
+    }
+
+    fn lines(self) -> impl Iterator<Item = String> {
+        let more = (self.count > MAX_QUOTED).then(|| format!("… and {} more", self.count - MAX_QUOTED));
+        self.first.into_iter().chain(more)
+    }
+}
+
+/// A log line with its location. Control characters are replaced, because the text ends up in terminals.
+fn quote(log: &str, number: usize, line: &str) -> String {
+    let printable = line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c });
+    format!("{log}, line {number}: {}", printable.collect::<String>())
+}
+
+/// The findings of a search so far.
+#[derive(Debug, Default)]
+struct Tally {
+    logs: usize,
+    lines: usize,
+    /// Bytes searched, and bytes in all logs.
+    searched: usize,
+    size: usize,
+    failures: Quotes,
+    /// Aborts that an injected fault explains.
+    expected: Quotes,
+    ignored: usize,
+    unreadable: Quotes,
+    out_of_time: bool,
+}
+
+impl Tally {
+    fn report(self) -> Report {
+        let (failures, expected) = (self.failures.count, self.expected.count);
+        let mut problems = self.failures.lines().chain(self.unreadable.lines());
+        let mut report = match problems.next() {
+            Some(first) if failures > 0 => {
+                Report::invalid(NAME, format!("{} with a crash or failure: {first}", text::count(failures, "log line")))
+            }
+            Some(first) => Report::unknown(NAME, Class::Inconclusive, first),
+            None if self.out_of_time => {
+                let summary = format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
+                let mut report = Report::unknown(NAME, Class::Inconclusive, summary);
+                report.give_up(Limit::Time);
+                report
+            }
+            None => {
+                let crash = if expected + self.ignored > 0 { "unexpected crash" } else { "known crash message" };
+                Report::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
+            }
+        };
+        report.explanation = problems.chain(self.expected.lines()).collect();
+        for (name, count) in
+            [("lines", self.lines), ("failures", failures), ("expected", expected), ("ignored", self.ignored)]
+        {
+            report.figure(name, count as f64);
+        }
+        report.cover("log bytes searched", self.searched, self.size);
+        report
+    }
+}
+
+/// A short list of crash messages for [`check`]. A [`Search`] knows many more.
+pub const FAILURES: &[&str] = &[
+    "panicked at",
+    "fatal runtime error",
+    "has overflowed its stack",
+    "memory allocation of",
+    "AddressSanitizer",
+    "ThreadSanitizer",
+    "UndefinedBehaviorSanitizer",
+    "Segmentation fault",
+    "java.lang.OutOfMemoryError",
+    "fatal error: ",
+];
+
+/// The messages among [`FAILURES`] that a program prints when it runs out of memory.
+pub const OUT_OF_MEMORY: &[&str] =
+    &["memory allocation of", "java.lang.OutOfMemoryError", "fatal error: runtime: out of memory"];
+
+/// Blanks the lines of a log that contain one of the patterns. The other lines keep their numbers.
+pub fn without(log: &str, patterns: &[&str]) -> String {
+    let keep = |line: &str| !patterns.iter().any(|pattern| line.contains(pattern));
+    log.split('\n').map(|line| if keep(line) { line } else { "" }).collect::<Vec<_>>().join("\n")
+}
+
+/// Searches logs that are in memory, each with the name of its node, for literal `patterns` only.
+pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &[&str]) -> Report {
+    let mut tally = Tally::default();
+    for (node, log) in logs {
+        for (number, line) in (1..).zip(log.lines()) {
+            tally.lines += 1;
+            if patterns.iter().any(|pattern| line.contains(pattern)) {
+                tally.failures.push(|| quote(node, number, line));
+            }
+        }
+        tally.logs += 1;
+        tally.size += log.len();
+    }
+    tally.searched = tally.size;
+    tally.report()
+}

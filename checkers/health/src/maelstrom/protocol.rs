@@ -1,0 +1,62 @@
+//! Checks that nodes printed only well-formed messages, and that their replies matched the workload's schema.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_core::history::Outcome;
+
+use super::{facts, requests};
+
+/// How many distinct violations the explanation lists.
+const MAX_LISTED: usize = 10;
+
+/// Reports the protocol violations that relays and clients recorded.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Protocol;
+
+impl Judge for Protocol {
+    fn name(&self) -> &'static str {
+        "maelstrom-protocol"
+    }
+
+    fn about(&self) -> &'static str {
+        "nodes print only well-formed messages, and replies have the right type and fields"
+    }
+
+    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let mut violations: Vec<String> = facts(run, "protocol-violation")
+            .map(|fact| format!("{}: {}", fact.node, fact.value.as_text().map_or("", |text| text.as_str())))
+            .collect();
+        let bad_lines = violations.len();
+        // Each problem with a reply: how often it occurred, and the first operation.
+        let mut malformed: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+        for (at, operation) in run.operations.iter().enumerate() {
+            if let Some(problem) = operation.error_name().and_then(|error| error.strip_prefix("malformed-reply: ")) {
+                malformed.entry(problem).or_insert((0, at)).0 += 1;
+            }
+        }
+        for (problem, (count, first)) in &malformed {
+            let node = run.operations[*first].client.as_ref().map_or("a node", |client| client.node.as_str());
+            violations.push(format!("{node}: {problem} ({} in all)", text::count(*count, "time")));
+        }
+        let bad_replies: usize = malformed.values().map(|(count, _)| count).sum();
+        let replies = requests(run).filter(|operation| operation.outcome == Outcome::Ok).count() + bad_replies;
+        let dropped: u64 = facts(run, "messages-dropped").filter_map(|fact| fact.value.as_u64()).sum();
+        let overload = format!(
+            "The harness dropped {} that no fault explains, because its queues were full. Lower the rate.",
+            text::count(dropped as usize, "message")
+        );
+        let mut report = match violations.first() {
+            Some(first) => Report::invalid(self.name(), format!("Protocol violation by {first}.")),
+            None if dropped > 0 => Report::unknown(self.name(), Class::Inconclusive, overload),
+            None => Report::valid(self.name(), "All messages and replies were well-formed."),
+        };
+        report.explanation = violations.into_iter().skip(1).take(MAX_LISTED).collect();
+        report.core = malformed.values().map(|(_, first)| *first).min().into_iter().collect();
+        report.figure("malformed_messages", bad_lines as f64);
+        report.figure("malformed_replies", bad_replies as f64);
+        report.figure("dropped_messages", dropped as f64);
+        report.cover("replies checked", replies, replies);
+        report
+    }
+}

@@ -1,0 +1,463 @@
+//! What was done and how it went: counts, latencies, throughput, availability, recovery. Judges
+//! only one thing, whether enough succeeded for the other checkers' verdicts to mean something.
+//!
+//! Figures are named `ok`, `fail`, `info`, `throughput_per_s`, `availability`, `longest_outage_ms`,
+//! `availability_<node>`, `<operation>_p99_ms`, `recovery_ms` and so on; shares are between 0 and
+//! 1. Latencies are exact, of operations that succeeded, from invocation to completion.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use duress_checker_api::{Class, Judge, Report, Run, Settings, Table, text};
+use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
+use smol_str::{SmolStr, format_smolstr};
+
+use crate::maelstrom::{is_maelstrom, messages_per_operation};
+
+/// Availability is counted in windows of this length.
+const WINDOW: Duration = Duration::from_millis(100);
+
+/// What a node states that has come to a decision, with the number of rounds that it took.
+const ROUNDS: &str = "decides-in-rounds";
+
+/// Counts what happened.
+#[derive(Clone, Copy, Debug)]
+pub struct Stats {
+    /// With fewer operations than this that succeeded, a verdict means nothing.
+    pub min_ok: u64,
+}
+
+impl Judge for Stats {
+    fn name(&self) -> &'static str {
+        "stats"
+    }
+
+    fn about(&self) -> &'static str {
+        "whether enough succeeded for a verdict to mean something; counts, latencies, availability: any operations"
+    }
+
+    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let kinds = kinds(run);
+        let [ok, fail, info] = kinds
+            .values()
+            .fold([0, 0, 0], |[ok, fail, info], kind| [ok + kind.ok.len(), fail + kind.fail, info + kind.info]);
+        let total = ok + fail + info;
+        let main = main_phase(run);
+        let throughput = throughput(run, main);
+        let messages = messages_each(run, main, throughput);
+        let bytes = sent_each(run, "bytes", main, throughput);
+        let rounds = rounds(run);
+        let availability = availability(run, main);
+        let recoveries = recoveries(run);
+
+        // What the harness asks before and after the clients' work says nothing of that.
+        let clients = || run.operations.iter().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
+        let (worked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
+        let mut report = if (succeeded as u64) < self.min_ok {
+            let served = succeeded * 2 > worked;
+            let class = if served { Class::Inconclusive } else { Class::Unavailable };
+            let needed = self.min_ok;
+            let said = if worked == 0 {
+                "No operation was asked for".into()
+            } else if succeeded == worked {
+                format!("Only {} came about", text::count(worked, "operation"))
+            } else {
+                let why = if served { String::new() } else { mostly(run) };
+                format!("Only {succeeded} of {} succeeded{why}", text::count(worked, "operation"))
+            };
+            Report::unknown(self.name(), class, format!("{said}; a verdict needs at least {needed}."))
+        } else {
+            // Maelstrom defines availability differently, and has its own checker for it.
+            let share = availability
+                .overall
+                .filter(|_| !is_maelstrom(run))
+                .map_or(String::new(), |share| format!("; available {:.1} % of the time", share * 100.0));
+            let each = match (messages, bytes) {
+                (Some(messages), Some(bytes)) => format!(", {messages:.1} messages and {bytes:.0} bytes each"),
+                (Some(messages), None) => format!(", {messages:.1} messages each"),
+                (None, _) => String::new(),
+            };
+            let took = rounds.map_or(String::new(), |(mean, most)| {
+                format!("; decided in {mean:.1} rounds on average, {most} at most")
+            });
+            let all = text::count(total, "operation");
+            Report::valid(
+                self.name(),
+                format!("{ok} of {all} succeeded, {throughput:.0} per second{each}{took}{share}."),
+            )
+        };
+
+        for (name, value) in [("operations", total), ("ok", ok), ("fail", fail), ("info", info)] {
+            report.figure(name, value as f64);
+        }
+        report.cover("operations counted", total, total);
+        report.figure("duration_s", run.end.seconds());
+        report.figure("throughput_per_s", throughput);
+        report.figure("longest_outage_ms", longest_outage(run, main).1.as_secs_f64() * 1e3);
+        if let Some(messages) = messages {
+            report.figure("messages_per_operation", messages);
+        }
+        if let Some(bytes) = bytes {
+            report.figure("bytes_per_operation", bytes);
+        }
+        if let Some((mean, most)) = rounds {
+            report.figure("rounds_mean", mean);
+            report.figure("rounds_most", most as f64);
+        }
+        if let Some(share) = availability.overall {
+            report.figure("availability", share);
+        }
+        for (node, share) in &availability.by_node {
+            report.figure(format_smolstr!("availability_{node}"), *share);
+        }
+        report.tables.push(operations_table(&kinds, &mut report.figures));
+        alias_set_reads(run, &mut report.figures);
+        report.tables.extend(errors_table(run));
+        report.tables.extend(availability_table(run, &availability));
+        report.tables.extend(recovery_table(&recoveries, &mut report.figures));
+        for never in recoveries.iter().filter(|recovery| recovery.took.is_none()) {
+            report.explanation.push(format!("Nothing succeeded after {} ({}).", never.after, never.at));
+        }
+        report
+    }
+}
+
+/// What a target did for its clients in the main phase; `None` is what can't be told.
+pub(crate) struct Service {
+    /// The share of its windows in which something succeeded, of those in which something was wanted.
+    pub availability: Option<f64>,
+    /// The longest latency of an operation that succeeded.
+    pub longest: Option<Duration>,
+    /// How many messages nodes sent for each operation.
+    pub messages: Option<f64>,
+}
+
+pub(crate) fn service(run: &Run<'_>) -> Service {
+    let main = main_phase(run);
+    let began = run.confirmed().filter(|(_, operation)| (main.0..main.1).contains(&operation.began()));
+    let latencies = began.filter_map(|(_, operation)| Some(text::between(operation.began(), operation.ended()?)));
+    Service {
+        availability: availability(run, main).overall,
+        longest: latencies.max(),
+        messages: messages_each(run, main, throughput(run, main)),
+    }
+}
+
+/// How many operations succeeded in a second of the main phase.
+fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
+    let seconds = text::between(main.0, main.1).as_secs_f64();
+    let ended = run.confirmed().filter_map(|(_, o)| o.ended()).filter(|at| *at >= main.0 && *at < main.1).count();
+    if seconds > 0.0 { ended as f64 / seconds } else { 0.0 }
+}
+
+/// Messages per operation. Runs of Maelstrom nodes use Maelstrom's definition, so that its published figures apply.
+fn messages_each(run: &Run<'_>, main: (Time, Time), throughput: f64) -> Option<f64> {
+    if is_maelstrom(run) { messages_per_operation(run) } else { sent_each(run, "messages", main, throughput) }
+}
+
+/// How many messages or bytes nodes sent for each operation that succeeded.
+fn sent_each(run: &Run<'_>, what: &str, main: (Time, Time), throughput: f64) -> Option<f64> {
+    let each = sent(run, what, main)? / throughput;
+    (each.is_finite() && each >= 0.05).then_some(each)
+}
+
+/// In how many rounds nodes came to a decision, where they say so: on average, and at most.
+fn rounds(run: &Run<'_>) -> Option<(f64, u64)> {
+    let decided = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Fact(fact) if fact.what == ROUNDS => fact.value.as_u64(),
+        _ => None,
+    });
+    let (count, sum, most) = decided.fold((0, 0, 0), |(n, sum, most), rounds| (n + 1, sum + rounds, most.max(rounds)));
+    (count > 0).then(|| (sum as f64 / f64::from(count), most))
+}
+
+/// The operations of one kind.
+#[derive(Default)]
+struct Kind {
+    /// Latencies of those that succeeded, in nanoseconds, sorted.
+    ok: Vec<u64>,
+    fail: usize,
+    info: usize,
+}
+
+fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, Kind> {
+    let mut kinds: BTreeMap<&str, Kind> = BTreeMap::new();
+    // Probes never reach a Maelstrom node.
+    let with_probes = !is_maelstrom(run);
+    for operation in run.operations.iter().filter(|operation| with_probes || !operation.op.is_probe()) {
+        let kind = kinds.entry(operation.op.name()).or_default();
+        match operation.outcome {
+            Outcome::Ok => {
+                let end = operation.ended().unwrap_or(operation.began());
+                kind.ok.push(end.0.saturating_sub(operation.began().0));
+            }
+            Outcome::Fail => kind.fail += 1,
+            Outcome::Info => kind.info += 1,
+        }
+    }
+    for kind in kinds.values_mut() {
+        kind.ok.sort_unstable();
+    }
+    kinds
+}
+
+/// The reason that most operations had which did not succeed, as the end of a sentence.
+fn mostly(run: &Run<'_>) -> String {
+    let mut errors: BTreeMap<String, usize> = BTreeMap::new();
+    for error in run.operations.iter().filter_map(|operation| operation.error.as_ref()) {
+        let words = error.to_string();
+        *errors.entry(words.trim_matches([':', '"']).to_owned()).or_default() += 1;
+    }
+    let most = errors.into_iter().max_by_key(|(_, count)| *count);
+    most.map_or_else(String::new, |(error, _)| format!(", mostly because of `{error}`"))
+}
+
+/// The smallest of sorted latencies that `per_mille` of a thousand don't exceed.
+fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
+    let rank = (sorted.len() * per_mille).div_ceil(1000).max(1);
+    sorted.get(rank - 1).map(|nanos| Duration::from_nanos(*nanos))
+}
+
+const PERCENTILES: [(&str, usize); 5] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1000)];
+
+fn operations_table(kinds: &BTreeMap<&str, Kind>, figures: &mut BTreeMap<SmolStr, f64>) -> Table {
+    let mut columns: Vec<String> = ["operation", "ok", "fail", "info"].map(Into::into).into();
+    columns.extend(PERCENTILES.map(|(name, _)| name.to_string()));
+    let mut rows = Vec::new();
+    for (name, kind) in kinds {
+        let mut row = vec![name.to_string(), kind.ok.len().to_string(), kind.fail.to_string(), kind.info.to_string()];
+        for (which, per_mille) in PERCENTILES {
+            let latency = percentile(&kind.ok, per_mille);
+            row.push(latency.map_or("-".into(), text::span));
+            if let Some(latency) = latency {
+                figures.insert(format_smolstr!("{name}_{which}_ms"), latency.as_secs_f64() * 1e3);
+            }
+        }
+        for (which, count) in [("ok", kind.ok.len()), ("fail", kind.fail), ("info", kind.info)] {
+            figures.insert(format_smolstr!("{name}_{which}"), count as f64);
+        }
+        rows.push(row);
+    }
+    Table { title: "Operations".into(), columns, rows }
+}
+
+/// Repeats the `read_*` figures of a set as `elements_*`, the names under which they were first released.
+fn alias_set_reads(run: &Run<'_>, figures: &mut BTreeMap<SmolStr, f64>) {
+    let is_set = |name: &str| run.operations.iter().any(|one| one.op.name() == name && one.op.key.is_none());
+    if is_set("add") && is_set("read") {
+        let alias = |(name, value): (&SmolStr, &f64)| {
+            Some((format_smolstr!("elements_{}", name.strip_prefix("read_")?), *value))
+        };
+        let aliases: Vec<_> = figures.iter().filter_map(alias).collect();
+        figures.extend(aliases);
+    }
+}
+
+fn errors_table(run: &Run<'_>) -> Option<Table> {
+    let mut errors: BTreeMap<(&str, Outcome), usize> = BTreeMap::new();
+    for operation in run.operations.iter().filter(|o| o.outcome != Outcome::Ok) {
+        let unanswered = if operation.ended().is_none() { "never-completed" } else { "unnamed" };
+        *errors.entry((operation.error_name().unwrap_or(unanswered), operation.outcome)).or_default() += 1;
+    }
+    let rows: Vec<_> = errors.iter().map(|((e, o), n)| vec![e.to_string(), o.to_string(), n.to_string()]).collect();
+    let columns = ["error", "outcome", "operations"].map(Into::into).into();
+    (!rows.is_empty()).then(|| Table { title: "Errors".into(), columns, rows })
+}
+
+/// How many messages or bytes nodes sent each other in a second of the main phase, where they are counted. They are told
+/// from time to time, and from zero by each life of a node.
+fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
+    struct Counted {
+        since: Time,
+        last: (Time, f64),
+        sum: f64,
+    }
+    let mut hosts: BTreeMap<&Host, Counted> = BTreeMap::new();
+    for event in run.events.iter().filter(|event| (main.0..=main.1).contains(&event.time)) {
+        let EventKind::Sample(sample) = &event.kind else { continue };
+        if sample.what != what {
+            continue;
+        }
+        let (now, value) = (event.time, sample.value);
+        let known = hosts.entry(&sample.host).or_insert(Counted { since: now, last: (now, value), sum: 0.0 });
+        known.sum += if value >= known.last.1 { value - known.last.1 } else { value };
+        known.last = (now, value);
+    }
+    let rate = |counted: &Counted| {
+        let seconds = text::between(counted.since, counted.last.0).as_secs_f64();
+        (seconds > 0.0).then(|| counted.sum / seconds)
+    };
+    hosts.values().map(rate).sum()
+}
+
+/// From the start of the main phase to the start of the next; in a history without phases, all.
+fn main_phase(run: &Run<'_>) -> (Time, Time) {
+    let start = run.phase_start(Phase::Main);
+    let next = run.phases.iter().find(|(phase, ..)| *phase != Phase::Main).map(|(_, time, _)| *time);
+    let first = run.operations.first().map_or(Time(0), Operation::began);
+    let start = start.unwrap_or(first);
+    (start, next.unwrap_or(run.end).max(start))
+}
+
+struct Availability {
+    /// The share of windows in which some client succeeded; `None` if there are no windows.
+    overall: Option<f64>,
+    /// The same of operations that a node answered.
+    by_node: BTreeMap<Host, f64>,
+}
+
+fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
+    let window = WINDOW.as_nanos() as u64;
+    // A last window that is not full is left out, unless it is the only one.
+    let windows = ((end.0 - start.0) / window).max(u64::from(end > start));
+    let mut overall = Vec::new();
+    let mut by_node: BTreeMap<&Host, Vec<u64>> = BTreeMap::new();
+    for (_, operation) in run.confirmed() {
+        let Some(at) = operation.ended().and_then(|at| at.0.checked_sub(start.0)) else { continue };
+        if at / window < windows {
+            overall.push(at / window);
+            if let Some(node) = &operation.node {
+                by_node.entry(node).or_default().push(at / window);
+            }
+        }
+    }
+    // Where nobody wanted anything, nothing was missing.
+    let mut wants: Vec<(u64, u64)> = Vec::new();
+    for operation in run.operations.iter().filter(|o| !o.op.is_probe()) {
+        let place = |at: Time| at.0.saturating_sub(start.0) / window;
+        let to = operation.ended().map_or(windows, |at| place(at) + 1).min(windows);
+        if place(operation.began()) < to && operation.ended().is_none_or(|at| at >= start) {
+            wants.push((place(operation.began()), to));
+        }
+    }
+    wants.sort_unstable();
+    let (mut wanted, mut through) = (0, 0);
+    for (from, to) in wants {
+        wanted += to.saturating_sub(from.max(through));
+        through = through.max(to);
+    }
+    let share = |mut hit: Vec<u64>| {
+        hit.sort_unstable();
+        hit.dedup();
+        hit.len() as f64 / wanted.max(hit.len() as u64).max(1) as f64
+    };
+    if windows == 0 || wanted == 0 {
+        return Availability { overall: None, by_node: BTreeMap::new() };
+    }
+    let mut by_node: BTreeMap<Host, f64> = by_node.into_iter().map(|(node, hit)| (node.clone(), share(hit))).collect();
+    for node in run.header.iter().flat_map(|header| &header.nodes) {
+        by_node.entry(node.clone()).or_insert(0.0);
+    }
+    Availability { overall: Some(share(overall)), by_node }
+}
+
+/// The longest time of the main phase in which nothing succeeded though something was asked for: when it began, and how long
+/// it was.
+pub fn outage(run: &Run<'_>) -> (Time, Duration) {
+    longest_outage(run, main_phase(run))
+}
+
+fn longest_outage(run: &Run<'_>, (start, end): (Time, Time)) -> (Time, Duration) {
+    let mut succeeded: Vec<Time> = run.confirmed().filter_map(|(_, o)| o.ended()).collect();
+    succeeded.retain(|at| *at >= start && *at < end);
+    succeeded.sort_unstable();
+    let ends = succeeded.iter().copied().chain([end]);
+    let begins = [start].into_iter().chain(succeeded.iter().copied());
+    let asked = |from: Time, to: Time| {
+        // From the first that was asked for meanwhile.
+        let first = run.operations.partition_point(|operation| operation.began() < from);
+        let first = run.operations.get(first).map(|operation| operation.began()).filter(|at| *at < to);
+        first.map_or((from, Duration::ZERO), |first| (first, text::between(first, to)))
+    };
+    begins.zip(ends).map(|(from, to)| asked(from, to)).max_by_key(|(_, length)| *length).unwrap_or_default()
+}
+
+fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Table> {
+    let mut answered: BTreeMap<&Host, usize> = BTreeMap::new();
+    for (_, operation) in run.confirmed() {
+        if let Some(node) = &operation.node {
+            *answered.entry(node).or_default() += 1;
+        }
+    }
+    let percent = |share: f64| format!("{:.1} %", share * 100.0);
+    let mut rows = vec![vec!["all".into(), run.confirmed().count().to_string(), percent(availability.overall?)]];
+    let idle = never_leading(run, answered.keys().copied());
+    for (node, share) in &availability.by_node {
+        let n = answered.get(node).copied().unwrap_or(0);
+        let share = if idle.contains(node) { "- (never led)".into() } else { percent(*share) };
+        rows.push(vec![node.to_string(), n.to_string(), share]);
+    }
+    let columns = ["answered by", "ok", "available"].map(Into::into).into();
+    Some(Table { title: "Availability".into(), columns, rows })
+}
+
+/// The nodes that never led, where only those that led have answered: that they serve nobody is no outage
+/// of theirs.
+fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>) -> BTreeSet<&'r Host> {
+    let mut led = BTreeSet::new();
+    let mut known = BTreeSet::new();
+    for event in run.events {
+        if let EventKind::Observation(report) = &event.kind {
+            known.insert(&report.node);
+            if report.leads {
+                led.insert(&report.node);
+            }
+        }
+    }
+    let only_leaders = answered.into_iter().all(|node| led.contains(node));
+    if only_leaders { known.difference(&led).copied().collect() } else { BTreeSet::new() }
+}
+
+/// How long it took until something succeeded again.
+struct Recovery {
+    /// After what.
+    after: String,
+    at: Time,
+    /// `None`: nothing did.
+    took: Option<Duration>,
+    /// Of the whole run, after everything had been healed.
+    last: bool,
+}
+
+/// After each fault's heal, and after the beginning of the recovery phase: the time until the
+/// first completion of an operation that was invoked after that moment and succeeded.
+fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
+    let mut ok: Vec<&Operation> = run.confirmed().map(|(_, operation)| operation).collect();
+    ok.sort_by_key(|operation| operation.began());
+    // Of the operations from here on, the earliest completion.
+    let mut earliest: Vec<Time> = ok.iter().map(|o| o.ended().unwrap_or(o.began())).collect();
+    for at in (1..earliest.len()).rev() {
+        earliest[at - 1] = earliest[at - 1].min(earliest[at]);
+    }
+    let recovery = |after: String, at: Time, last: bool| {
+        let first = ok.partition_point(|o| o.began() < at);
+        let took = earliest.get(first).map(|back| text::between(at, *back));
+        Recovery { after, at, took, last }
+    };
+    let mut found: Vec<Recovery> = run
+        .faults
+        .iter()
+        .filter_map(|fault| Some(recovery(format!("the end of {}", fault.what), fault.end?, false)))
+        .collect();
+    if let Some(at) = run.phase_start(Phase::Recovery) {
+        found.push(recovery("the heal of everything".into(), at, true));
+    }
+    found
+}
+
+fn recovery_table(recoveries: &[Recovery], figures: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
+    let millis = |took: Duration| took.as_secs_f64() * 1e3;
+    if let Some(longest) = recoveries.iter().filter(|r| !r.last).filter_map(|r| r.took).max() {
+        figures.insert("longest_fault_recovery_ms".into(), millis(longest));
+    }
+    if let Some(took) = recoveries.iter().find(|r| r.last).and_then(|r| r.took) {
+        figures.insert("recovery_ms".into(), millis(took));
+    }
+    let row = |r: &Recovery| vec![r.after.clone(), r.at.to_string(), r.took.map_or("never".into(), text::span)];
+    let columns = ["after", "at", "first success within"].map(Into::into).into();
+    (!recoveries.is_empty()).then(|| Table {
+        title: "Recovery".into(),
+        columns,
+        rows: recoveries.iter().map(row).collect(),
+    })
+}

@@ -1,0 +1,3 @@
+//! The health checkers on small histories.
+
+mod cases;

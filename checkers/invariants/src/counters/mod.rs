@@ -1,0 +1,4 @@
+//! Counters whose reads may lag behind additions.
+
+pub(crate) mod bounds;
+pub(crate) mod pn_counter;

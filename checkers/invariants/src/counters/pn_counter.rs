@@ -1,0 +1,169 @@
+//! Counters that agree in the end.
+//!
+//! Maelstrom's `g-counter` and `pn-counter`: once all is healed, every final read gives the sum of what
+//! was surely added and of some of what was perhaps added. Final reads are those after the first that is
+//! marked `:final?`; where none is marked, each process' last one, if no add was in progress any more.
+//! O(n log n) and the number of gaps between possible sums.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::operation::says_added;
+use duress_checker_api::{Deadline, Run, Settings, text};
+use duress_core::history::{Function, Outcome, Phase, Process, Value};
+
+use crate::describe::{of_key, told};
+use crate::findings::Findings;
+use crate::invariant::{Judgement, Unfit};
+use crate::operations::{by_key, end, shown};
+
+pub(crate) const PN_COUNTER: Judgement = Judgement {
+    name: "pn-counter",
+    about: "Maelstrom's g-counter and pn-counter: final reads give the sum of all adds: add n, read -> count",
+    judge,
+};
+
+/// More ranges of possible sums than this are taken as one.
+const MOST: usize = 10_000;
+
+/// The sums that are possible, as ranges in ascending order with gaps between them.
+struct Possible(Vec<(i128, i128)>);
+
+impl Possible {
+    /// Adds an amount that may or may not count. Returns false if the gaps between sums had to be forgotten.
+    fn perhaps(&mut self, amount: i128) -> bool {
+        let moved = self.0.iter().map(|(low, high)| (low + amount, high + amount));
+        let mut all: Vec<(i128, i128)> = self.0.iter().copied().chain(moved).collect();
+        all.sort_unstable();
+        let mut joined: Vec<(i128, i128)> = Vec::with_capacity(all.len());
+        for (low, high) in all {
+            match joined.last_mut() {
+                Some(last) if low <= last.1 + 1 => last.1 = last.1.max(high),
+                _ => joined.push((low, high)),
+            }
+        }
+        let exact = joined.len() <= MOST;
+        if !exact {
+            joined = vec![(joined[0].0, joined[joined.len() - 1].1)];
+        }
+        self.0 = joined;
+        exact
+    }
+
+    fn told(&self) -> String {
+        let range = |(low, high): &(i128, i128)| if low == high { low.to_string() } else { format!("{low} to {high}") };
+        text::list(&self.0.iter().map(range).collect::<Vec<_>>(), 5).replace(" and ", " or ")
+    }
+}
+
+fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+    let mut findings = Findings::default();
+    let deadline = Deadline::after(settings.budget.time);
+    let mut finals = 0;
+    for (key, operations) in by_key(history) {
+        let first = settings.initial.of(key).map_or(Some(0), Value::as_int);
+        let first =
+            first.ok_or_else(|| Unfit { place: "the initial state".into(), why: "it is no whole number".into() })?;
+        let (mut sum, mut perhaps, mut last_add) = (i128::from(first), Vec::new(), None);
+        let mut reads: Vec<(usize, i64)> = Vec::new();
+        for at in operations {
+            let operation = &history.operations[at];
+            let sign = match &operation.op.f {
+                Function::Add => 1,
+                Function::Other(name) if matches!(name.as_str(), "increment" | "inc") => 1,
+                Function::Other(name) if matches!(name.as_str(), "decrement" | "dec") => -1,
+                Function::Read | Function::Get => {
+                    if let Some(result) = shown(history, operation) {
+                        let count = if result.is_nil() { Some(0) } else { result.as_int() };
+                        let count =
+                            count.ok_or_else(|| Unfit::new(operation, format!("it read {result}, no whole number")))?;
+                        reads.push((at, count));
+                    }
+                    continue;
+                }
+                _ => return Err(Unfit::function(operation, "add, increment, decrement and read")),
+            };
+            let amount = match &operation.op.value {
+                Value::Nil if operation.op.f != Function::Add => sign,
+                Value::Int(amount) => i128::from(*amount) * sign,
+                other => return Err(Unfit::new(operation, format!("{other} is no whole number"))),
+            };
+            if operation.outcome == Outcome::Ok {
+                says_added(operation).map_err(|why| Unfit::new(operation, why))?;
+            }
+            match operation.outcome {
+                Outcome::Ok => sum += amount,
+                Outcome::Info => perhaps.push(amount),
+                Outcome::Fail => continue,
+            }
+            // What is indeterminate may come at any time; it is among the possible sums.
+            if operation.outcome == Outcome::Ok {
+                last_add = last_add.max(Some(end(operation)));
+            }
+        }
+        let invoked = |at: usize| history.operations[at].invoked.index;
+        let marked = history.phase_start(Phase::Final).is_some();
+        let last: Vec<(usize, i64)> = match marked {
+            true => {
+                reads.into_iter().filter(|(at, _)| history.phase_at(invoked(*at) as usize) >= Phase::Final).collect()
+            }
+            false => {
+                let mut last: BTreeMap<Process, (usize, i64)> = BTreeMap::new();
+                let after = reads.into_iter().filter(|(at, _)| last_add.is_none_or(|last| invoked(*at) > last));
+                last.extend(after.map(|read| (history.operations[read.0].process, read)));
+                last.into_values().collect()
+            }
+        };
+        finals += last.len();
+        let mut possible = Possible(vec![(sum, sum)]);
+        let mut exact = true;
+        for amount in perhaps {
+            if findings.out_of_time(deadline) {
+                return Ok(findings);
+            }
+            exact &= possible.perhaps(amount);
+        }
+        if !exact {
+            let limit = format!("The possible sums{} exceed the limit of {MOST} ranges", of_key(key));
+            findings.doubts.push(format!("{limit}, so only their bounds were checked."));
+        }
+        for (at, count) in last {
+            let count = i128::from(count);
+            if possible.0.get(possible.0.partition_point(|(_, high)| *high < count)).is_none_or(|(low, _)| count < *low)
+            {
+                let said = told(&history.operations[at]);
+                let sentence =
+                    format!("A final read{} is wrong: {said}, and all adds make {}.", of_key(key), possible.told());
+                findings.wrong(sentence, vec![at]);
+            }
+        }
+    }
+    if finals == 0 {
+        findings.doubts.push("The counter was not read after the last add.".into());
+    }
+    if !history.foreign {
+        check_every_node_was_read(history, &mut findings);
+    }
+    findings.figure("final_reads", finals);
+    findings.fine = format!(
+        "{} the sum of all adds.",
+        if finals == 1 { "1 final read gives".into() } else { format!("{finals} final reads give") }
+    );
+    Ok(findings)
+}
+
+/// A node whose final reads all failed may hold any value.
+fn check_every_node_was_read(history: &Run<'_>, findings: &mut Findings) {
+    let mut read: BTreeMap<&str, bool> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|o| history.phase_at(o.invoked.index as usize) >= Phase::Final) {
+        if let Some(client) = &operation.client {
+            *read.entry(&client.node).or_default() |= operation.outcome == Outcome::Ok;
+        }
+    }
+    let unread: Vec<&str> = read.iter().filter(|(_, ok)| !**ok).map(|(node, _)| *node).collect();
+    if !unread.is_empty() {
+        findings.doubts.push(format!("The final read failed on {}.", text::list(&unread, 9)));
+    }
+    if !read.is_empty() {
+        findings.coverage.push(("nodes read back", read.len() - unread.len(), read.len()));
+    }
+}

@@ -1,0 +1,46 @@
+//! Formats operations and values for reports.
+
+use duress_checker_api::operation::lines;
+use duress_checker_api::text;
+use duress_core::history::{Operation, Value};
+
+/// ` of key 3`, where the history has keys.
+pub(crate) fn of_key(key: Option<&Value>) -> String {
+    key.map_or(String::new(), |key| format!(" of {key}"))
+}
+
+/// An operation as a person finds it again: `process 3's add 5 (lines 4 to 9)`.
+pub(crate) fn told(operation: &Operation) -> String {
+    let value = match (&operation.op.value, &operation.result) {
+        (Value::Nil, Some(Value::Nil) | None) => String::new(),
+        (Value::Nil, Some(result)) => format!(" -> {}", short(result)),
+        (argument, Some(result)) if argument != result && *result != Value::Nil && !operation.op.f.reads() => {
+            format!(" {} -> {}", short(argument), short(result))
+        }
+        (_, Some(result)) if operation.op.f.reads() => format!(" -> {}", short(result)),
+        (argument, _) => format!(" {}", short(argument)),
+    };
+    format!("process {}'s {}{value} ({})", operation.process.0, operation.op.f, lines(operation))
+}
+
+/// A value, cut to what fits a sentence.
+pub(crate) fn short(value: &Value) -> String {
+    const LONGEST: usize = 60;
+    let text = value.to_string();
+    match text.char_indices().nth(LONGEST) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// Some values, sorted, cut to what fits a sentence.
+pub(crate) fn some(values: &[&Value]) -> String {
+    let mut values = values.to_vec();
+    values.sort();
+    let names: Vec<String> = values.iter().take(13).map(|value| short(value)).collect();
+    let more = values.len() - names.len().min(12);
+    if values.len() > names.len() || names.len() > 12 {
+        return format!("{} and {more} more", names[..12].join(", "));
+    }
+    text::list(&names, 12)
+}

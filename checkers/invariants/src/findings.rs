@@ -1,0 +1,135 @@
+//! What a judgement found, and how it becomes a report.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_checker_api::{Class, Deadline, Limit, Report, Table, text};
+
+/// How many violations are told.
+const SHOWN: usize = 5;
+
+/// A violation.
+pub(crate) struct Wrong {
+    /// In one sentence.
+    pub(crate) sentence: String,
+    /// The story behind it.
+    pub(crate) lines: Vec<String>,
+    /// The operations that show it.
+    pub(crate) core: Vec<usize>,
+}
+
+/// What a judgement found.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// Violations, the one to look at first first.
+    pub(crate) wrong: Vec<Wrong>,
+    /// Why it can't be told, if nothing is wrong.
+    pub(crate) doubts: Vec<String>,
+    /// What was found, if it is valid.
+    pub(crate) fine: String,
+    /// Remarks.
+    pub(crate) remarks: Vec<String>,
+    /// Figures.
+    pub(crate) figures: BTreeMap<&'static str, f64>,
+    /// Tables.
+    pub(crate) tables: Vec<Table>,
+    /// Arguments for [`Report::cover`].
+    pub(crate) coverage: Vec<(&'static str, usize, usize)>,
+    /// The budget limit that ended the check early.
+    pub(crate) limit: Option<Limit>,
+}
+
+impl Findings {
+    /// Adds a violation.
+    pub(crate) fn wrong(&mut self, sentence: impl Into<String>, core: Vec<usize>) {
+        self.wrong_because(sentence, Vec::new(), core);
+    }
+
+    /// Adds a violation with its story.
+    pub(crate) fn wrong_because(&mut self, sentence: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
+        self.wrong.push(Wrong { sentence: sentence.into(), lines, core });
+    }
+
+    /// Whether the report would show another violation, so that its explanation is worth building.
+    pub(crate) fn shows_more(&self) -> bool {
+        self.wrong.len() < SHOWN
+    }
+
+    /// Records that the check stopped at a limit of its budget. `progress` says how far it came.
+    pub(crate) fn give_up(&mut self, limit: Limit, progress: &str) {
+        if self.limit != Some(limit) {
+            let resource = if limit == Limit::Time { "time" } else { "memory" };
+            self.doubts.insert(0, format!("The check ran out of {resource}: {progress}."));
+            self.limit = Some(limit);
+        }
+    }
+
+    /// Gives up if the deadline has passed, and says whether it has.
+    pub(crate) fn out_of_time(&mut self, deadline: Deadline) -> bool {
+        let passed = deadline.passed();
+        if passed {
+            self.give_up(Limit::Time, "some operations were not checked");
+        }
+        passed
+    }
+
+    /// Adds a figure.
+    pub(crate) fn figure(&mut self, name: &'static str, value: usize) {
+        self.figures.insert(name, value as f64);
+    }
+
+    /// Adds the latencies of something, in nanoseconds, as a table and as figures.
+    pub(crate) fn latencies(&mut self, what: &str, names: [&'static str; 3], mut nanos: Vec<u64>) {
+        nanos.sort_unstable();
+        let Some(last) = nanos.last() else { return };
+        let at = |per_mille: usize| nanos[(nanos.len() * per_mille).div_ceil(1000).max(1) - 1];
+        let values = [at(500), at(990), *last];
+        for (name, value) in names.into_iter().zip(values) {
+            self.figures.insert(name, value as f64 / 1e6);
+        }
+        let columns = ["", "median", "p99", "longest"].map(Into::into).into();
+        let mut row = vec![what.to_string()];
+        row.extend(values.map(|value| text::span(Duration::from_nanos(value))));
+        match self.tables.last_mut() {
+            Some(table) => table.rows.push(row),
+            None => self.tables.push(Table { title: "Latencies".into(), columns, rows: vec![row] }),
+        }
+    }
+
+    /// The report.
+    pub(crate) fn report(self, name: &str) -> Report {
+        let mut report = match (self.wrong.first(), self.doubts.first()) {
+            (Some(first), _) => Report::invalid(name, first.sentence.clone()),
+            (None, Some(doubt)) => Report::unknown(name, Class::Inconclusive, doubt.clone()),
+            (None, None) => Report::valid(name, self.fine),
+        };
+        if let Some(first) = self.wrong.first() {
+            report.core.clone_from(&first.core);
+            report.core.sort_unstable();
+            report.core.dedup();
+        }
+        for (at, wrong) in self.wrong.iter().take(SHOWN).enumerate() {
+            // What the report opens with needn't be said again.
+            report.explanation.extend((at > 0).then(|| wrong.sentence.clone()));
+            report.explanation.extend(wrong.lines.iter().map(|line| format!("  {line}")));
+        }
+        if self.wrong.len() > SHOWN {
+            report.explanation.push(format!("{} more.", text::count(self.wrong.len() - SHOWN, "violation")));
+        }
+        let told = usize::from(report.verdict == duress_checker_api::Verdict::Unknown);
+        report.explanation.extend(self.doubts.iter().skip(told).take(SHOWN).cloned());
+        report.explanation.extend(self.remarks);
+        if let Some(limit) = self.limit.filter(|_| self.wrong.is_empty()) {
+            report.give_up(limit);
+        }
+        report.figure("violations", self.wrong.len() as f64);
+        for (name, value) in self.figures {
+            report.figure(name, value);
+        }
+        for (what, examined, total) in self.coverage {
+            report.cover(what, examined, total);
+        }
+        report.tables = self.tables;
+        report
+    }
+}

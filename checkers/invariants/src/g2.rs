@@ -1,0 +1,55 @@
+//! Inserts of which one at most may succeed.
+//!
+//! Jepsen's `adya/g2`: two transactions each look whether a row of a key is there and insert one if not.
+//! That both succeed is a cycle of anti-dependencies (Adya, *Weak Consistency*, 1999, G2), which
+//! serializability forbids. An insert is `[key [a-id nil]]` or `[key [nil b-id]]`. Linear but for hashing.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Run, Settings, text};
+use duress_core::history::{Outcome, Value};
+
+use crate::describe::told;
+use crate::findings::Findings;
+use crate::invariant::{Judgement, Unfit};
+
+pub(crate) const G2: Judgement = Judgement {
+    name: "g2",
+    about: "Jepsen's G2: of the inserts of one key, each made only if there is none, one succeeds: insert [key [a b]]",
+    judge,
+};
+
+fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+    let mut findings = Findings::default();
+    let mut keys: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
+    for (at, operation) in history.operations.iter().enumerate() {
+        if operation.op.f.name() != "insert" {
+            return Err(Unfit::function(operation, "insert"));
+        }
+        let key = match (&operation.op.key, operation.op.value.as_sequence()) {
+            (Some(key), _) | (None, Some([key, _])) => key,
+            _ => return Err(Unfit::new(operation, format!("{} is no [key [a b]]", operation.op.value))),
+        };
+        let inserted = keys.entry(key).or_default();
+        inserted.extend((operation.outcome == Outcome::Ok).then_some(at));
+    }
+    let legal = keys.values().filter(|inserts| inserts.len() == 1).count();
+    for (key, inserts) in &keys {
+        if let [first, second, ..] = inserts[..] {
+            let (a, b) = (told(&history.operations[first]), told(&history.operations[second]));
+            let n = text::count(inserts.len(), "insert");
+            findings.wrong(
+                format!("{n} of key {key} succeeded, and neither saw the other: {a} and {b}."),
+                vec![first, second],
+            );
+        }
+    }
+    if legal == 0 && findings.wrong.is_empty() {
+        findings.doubts.push("No insert succeeded.".into());
+    }
+    findings.figure("key-count", keys.len());
+    findings.figure("legal-count", legal);
+    findings.figure("illegal-count", findings.wrong.len());
+    findings.fine = format!("{}, each with one insert at most.", text::count(keys.len(), "key"));
+    Ok(findings)
+}

@@ -1,0 +1,95 @@
+//! Kafka-style logs, with the anomalies and exemptions of `jepsen.tests.kafka`.
+//!
+//! A `send` appends a unique message to a key's log and returns its offset. A `poll` returns messages with their offsets,
+//! from the consumer's position. A `txn` does several of both. `assign` and `subscribe` choose the keys to poll.
+//! docs/checkers.md lists the anomalies.
+//!
+//! A send counts as committed if it succeeded, or if it is indeterminate and a successful poll returned any message of the
+//! same operation. Polls must return correct offsets even if their transaction aborts. O(n log n) in all messages.
+
+mod cycles;
+mod logs;
+mod order;
+mod parse;
+mod read_back;
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Run, Settings, text};
+
+use self::logs::Logs;
+use crate::findings::Findings;
+use crate::invariant::{Judgement, Unfit};
+
+pub use self::read_back::KafkaReadBack;
+
+pub(crate) const KAFKA: Judgement = Judgement {
+    name: "kafka",
+    about: "Jepsen's and Maelstrom's kafka: nothing lost, doubled or out of order: send, poll, txn, assign, subscribe",
+    judge: check,
+};
+
+/// The effect of an anomaly on the verdict.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Invalid,
+    /// The history doesn't show whether the target is at fault.
+    Unknown,
+    /// Normal in Kafka, and only counted.
+    Allowed,
+}
+
+/// All occurrences of one anomaly, and the first as an example.
+struct Anomaly {
+    count: usize,
+    example: String,
+    core: Vec<usize>,
+}
+
+/// The anomalies found, by name.
+#[derive(Default)]
+struct Anomalies(BTreeMap<(Severity, &'static str), Anomaly>);
+
+impl Anomalies {
+    fn add(&mut self, severity: Severity, name: &'static str, core: &[usize], example: impl FnOnce() -> String) {
+        let first = || Anomaly { count: 0, example: example(), core: core.to_vec() };
+        self.0.entry((severity, name)).or_insert_with(first).count += 1;
+    }
+
+    fn invalid(&mut self, name: &'static str, core: &[usize], example: impl FnOnce() -> String) {
+        self.add(Severity::Invalid, name, core, example);
+    }
+}
+
+fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
+    let steps = history.operations.iter().map(parse::step).collect::<Result<Vec<_>, _>>()?;
+    let mut anomalies = Anomalies::default();
+    let logs = Logs::build(history, &steps, &mut anomalies);
+    let empty_polls = order::check(history, &steps, &logs, &mut anomalies);
+    logs.check_polls(&mut anomalies);
+    logs.check_sends(&empty_polls, &mut anomalies);
+    cycles::check(history, &steps, &logs, &mut anomalies);
+
+    let mut findings = Findings::default();
+    findings.figure("unseen", 0);
+    for ((severity, name), Anomaly { count, example, core }) in anomalies.0 {
+        *findings.figures.entry(name).or_default() += count as f64;
+        match severity {
+            Severity::Invalid => findings.wrong_because(example, vec![format!("{name}: {count} in all")], core),
+            Severity::Unknown => findings.doubts.push(format!("{example} ({name}: {count} in all)")),
+            Severity::Allowed => {
+                findings
+                    .remarks
+                    .push(format!("{name} is allowed, and occurs {}: {example}", text::count(count, "time")));
+            }
+        }
+    }
+    let (acknowledged, polled) = logs.totals();
+    findings.figure("sent", acknowledged);
+    findings.figure("polled", polled);
+    if polled == 0 {
+        findings.doubts.insert(0, "Nothing was ever polled.".into());
+    }
+    findings.fine = format!("{}, none lost, doubled or out of order.", text::count(polled, "message"));
+    Ok(findings)
+}

@@ -1,0 +1,65 @@
+//! Queries on operations that several checkers share.
+
+use std::collections::HashMap;
+
+use duress_checker_api::{Initial, Run};
+use duress_core::history::{Known, Operation, Value};
+
+use crate::describe::short;
+use crate::invariant::Unfit;
+
+/// The elements that are known to have been there when the history began.
+pub(crate) fn given<'i>(initial: &'i Initial, key: Option<&Value>) -> &'i [Value] {
+    initial.of(key).and_then(Value::as_elements).unwrap_or_default()
+}
+
+/// Whether an element may have been there when the history began.
+pub(crate) fn was_there(initial: &Initial, key: Option<&Value>, element: &Value) -> bool {
+    *initial == Initial::Any || given(initial, key).contains(element)
+}
+
+/// What a successful read gave; `None` if that tells nothing. What was never added to may not be there at
+/// all: then it is nil.
+pub(crate) fn shown<'h>(history: &Run<'_>, read: &'h Operation) -> Option<&'h Value> {
+    match read.known(history.conventions) {
+        Known::Happened(_) => read.result.as_ref(),
+        _ => None,
+    }
+}
+
+/// The elements of a collection that a successful read gave, none of nil; `None` if that tells nothing.
+pub(crate) fn elements<'h>(history: &Run<'_>, read: &'h Operation) -> Result<Option<&'h [Value]>, Unfit> {
+    match shown(history, read) {
+        None => Ok(None),
+        Some(Value::Nil) => Ok(Some(&[])),
+        Some(other) => match other.as_elements() {
+            Some(elements) => Ok(Some(elements)),
+            None => Err(Unfit::new(read, format!("it read {}, no collection", short(other)))),
+        },
+    }
+}
+
+/// The operations of each key, as indices, keys in the order in which they first appear.
+pub(crate) fn by_key<'r>(history: &'r Run<'_>) -> Vec<(Option<&'r Value>, Vec<usize>)> {
+    let mut known: HashMap<Option<&Value>, usize> = HashMap::new();
+    let mut keys: Vec<(Option<&Value>, Vec<usize>)> = Vec::new();
+    for (at, operation) in history.operations.iter().enumerate() {
+        let key = operation.op.key.as_ref();
+        let place = *known.entry(key).or_insert_with(|| {
+            keys.push((key, Vec::new()));
+            keys.len() - 1
+        });
+        keys[place].1.push(at);
+    }
+    keys
+}
+
+/// Where an operation ends in the order of the history; beyond all if it never did.
+pub(crate) fn end(operation: &Operation) -> u64 {
+    operation.completed.map_or(u64::MAX, |moment| moment.index)
+}
+
+/// The time between two moments in nanoseconds, if the history says it; zero if not later.
+pub(crate) fn nanos(from: Option<i64>, to: Option<i64>) -> Option<u64> {
+    Some(u64::try_from(to?.saturating_sub(from?)).unwrap_or(0))
+}

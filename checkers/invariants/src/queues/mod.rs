@@ -1,0 +1,289 @@
+//! Queues by what went in and what came out.
+//!
+//! Jepsen's `checker/total-queue`, with more care about what can't be known. Of each element:
+//!
+//! - *unexpected*: it came out, and no enqueue of it that didn't fail
+//!   was invoked before it was out;
+//! - *duplicated*: it came out more often than it may have gone in;
+//! - *lost*: it surely went in more often than it came out, and somebody found the queue empty (a dequeue that
+//!   gave `nil` or failed for no other reason, or a drain) by an operation invoked after the enqueue was over;
+//! - *left*: the same, and nobody looked afterwards;
+//! - *recovered*: its enqueue was indeterminate, and it came out;
+//! - *overtaken*: another element went in after this one was in, and was out before the removal of
+//!   this one began (the queue reordered them). Counted only for elements that went in once.
+//!
+//! Lost and unexpected elements are violations, of `exactly-once-queue` duplicated ones too. An
+//! indeterminate removal may have taken an element: only if more are lost than there are such
+//! removals is it proven, else the verdict is unknown, as it is when elements are left.
+//! Jepsen counts every acknowledged element as lost that never came out, whether somebody looked or not,
+//! and every element as attempted whose enqueue failed; its figures are given besides, under its names
+//! (`lost-count`, …). O(n log n).
+
+mod packed;
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Initial, Run, Settings, text};
+use duress_core::history::{Function, Outcome, Value};
+
+use crate::describe::{of_key, some, told};
+use crate::findings::Findings;
+use crate::invariant::{Judgement, Unfit};
+use crate::operations::{by_key, end, given, was_there};
+
+pub use self::packed::check_packed;
+
+pub(crate) const TOTAL_QUEUE: Judgement = Judgement {
+    name: "total-queue",
+    about: "Jepsen's total-queue: nothing lost, nothing from nowhere: enqueue v, dequeue -> v, drain -> all",
+    judge: |history, settings| judge(history, settings, false),
+};
+
+pub(crate) const EXACTLY_ONCE_QUEUE: Judgement = Judgement {
+    name: "exactly-once-queue",
+    about: "the same, and nothing comes out twice",
+    judge: |history, settings| judge(history, settings, true),
+};
+
+/// In place of the enqueue of what was there at first.
+const AT_FIRST: usize = usize::MAX;
+
+/// What happened to one value.
+#[derive(Default)]
+struct Element {
+    /// How often it was there at first.
+    first: usize,
+    /// How many enqueues failed.
+    failed: usize,
+    /// Enqueues that may have happened, and those that surely did.
+    may: Vec<usize>,
+    sure: Vec<usize>,
+    /// Removals, an operation as often as it took the value out.
+    out: Vec<usize>,
+}
+
+/// What an operation does, whichever of its usual names it has.
+fn plain(function: &Function) -> &Function {
+    match function.name() {
+        "enq" | "offer" | "push" => &Function::Enqueue,
+        "deq" | "poll" | "pop" => &Function::Dequeue,
+        _ => function,
+    }
+}
+
+fn judge(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings, Unfit> {
+    let mut findings = Findings::default();
+    let mut theirs = [0; 7];
+    let mut totals = [0; 8];
+    for (key, operations) in by_key(history) {
+        let counts = one(history, key, &operations, &settings.initial, once, (&mut findings, &mut theirs))?;
+        totals.iter_mut().zip(counts).for_each(|(total, count)| *total += count);
+    }
+    let names = ["enqueued", "dequeued", "unexpected", "duplicated", "lost", "left", "recovered", "overtaken"];
+    for (name, total) in names.into_iter().zip(totals) {
+        findings.figure(name, total);
+    }
+    let names = [
+        "attempt-count",
+        "acknowledged-count",
+        "ok-count",
+        "unexpected-count",
+        "duplicated-count",
+        "lost-count",
+        "recovered-count",
+    ];
+    names.into_iter().zip(theirs).for_each(|(name, count)| findings.figure(name, count));
+    let [enqueued, dequeued, _, duplicated, .., overtaken] = totals;
+    if enqueued + dequeued == 0 {
+        findings.doubts.push("Nothing surely went in or came out.".into());
+    }
+    findings.fine = format!("None of {} lost, {dequeued} came out.", text::count(enqueued, "element"));
+    if duplicated > 0 && !once {
+        findings.remarks.push(format!("{} came out more often than they went in.", text::count(duplicated, "element")));
+    }
+    if overtaken > 0 {
+        findings.remarks.push(format!("{} overtaken by one that went in later.", text::count(overtaken, "element")));
+    }
+    Ok(findings)
+}
+
+fn one<'h>(
+    history: &'h Run<'_>,
+    key: Option<&Value>,
+    operations: &[usize],
+    initial: &'h Initial,
+    once: bool,
+    (findings, theirs): (&mut Findings, &mut [usize; 7]),
+) -> Result<[usize; 8], Unfit> {
+    let of = of_key(key);
+    let at = |at: usize| &history.operations[at];
+    let mut elements: BTreeMap<&Value, Element> = BTreeMap::new();
+    for value in given(initial, key) {
+        elements.entry(value).or_default().first += 1;
+    }
+    // The last operation that found the queue empty, and how many perhaps took something.
+    let mut found_empty: Option<usize> = None;
+    let (mut perhaps, mut drains_perhaps, mut dequeued) = (0, false, 0);
+    for number in operations {
+        let operation = at(*number);
+        match (plain(&operation.op.f), operation.outcome) {
+            (Function::Enqueue, Outcome::Fail) => elements.entry(&operation.op.value).or_default().failed += 1,
+            (Function::Enqueue, outcome) => {
+                let element = elements.entry(&operation.op.value).or_default();
+                element.may.push(*number);
+                element.sure.extend((outcome == Outcome::Ok).then_some(*number));
+            }
+            (Function::Dequeue, Outcome::Ok) if operation.result.as_ref().is_some_and(|value| *value != Value::Nil) => {
+                elements.entry(operation.result.as_ref().unwrap_or(&Value::Nil)).or_default().out.push(*number);
+                dequeued += 1;
+            }
+            // Who wasn't answered saw nothing.
+            (Function::Dequeue, Outcome::Fail) if !says_empty(operation.error.as_ref()) => {}
+            (Function::Dequeue, Outcome::Ok | Outcome::Fail) => found_empty = found_empty.max(Some(*number)),
+            (Function::Dequeue, Outcome::Info) => perhaps += 1,
+            (Function::Drain, Outcome::Ok) => {
+                let taken = operation.result.as_ref().and_then(Value::as_elements);
+                for value in taken.ok_or_else(|| Unfit::new(operation, "it is a drain that gave no collection"))? {
+                    elements.entry(value).or_default().out.push(*number);
+                    dequeued += 1;
+                }
+                found_empty = found_empty.max(Some(*number));
+            }
+            (Function::Drain, Outcome::Fail) => {}
+            (Function::Drain, Outcome::Info) => drains_perhaps = true,
+            _ => return Err(Unfit::function(operation, "enqueue, dequeue and drain")),
+        }
+    }
+    let looked = found_empty.map_or(0, |number| at(number).invoked.index);
+    let (mut unexpected, mut duplicated, mut lost, mut left) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let mut recovered = 0;
+    for (value, element) in &elements {
+        let first_out = element.out.iter().map(|out| end(at(*out))).min();
+        let possible =
+            element.first > 0 || element.may.iter().any(|add| first_out.is_none_or(|out| at(*add).invoked.index < out));
+        match (element.out.first(), element.sure.first()) {
+            (Some(_), _) if !possible && was_there(initial, key, value) => {}
+            (Some(out), _) if !possible => unexpected.push((*out, *value)),
+            (first_out, sure) => {
+                recovered += usize::from(first_out.is_some() && sure.is_none() && element.first == 0);
+                duplicated.extend(element.out.get(element.may.len() + element.first).map(|again| (*again, *value)));
+                // What came out may be any of those that went in: as many as came out are accounted for.
+                let first = if found_empty.is_some() { element.first } else { 0 };
+                let before = element.sure.iter().copied().filter(|add| end(at(*add)) < looked);
+                let expected: Vec<usize> = std::iter::repeat_n(AT_FIRST, first).chain(before).collect();
+                let missing = expected.len().saturating_sub(element.out.len());
+                lost.extend(expected[expected.len() - missing..].iter().map(|add| (*add, *value)));
+                left += (element.sure.len() + element.first).saturating_sub(element.out.len() + missing);
+            }
+        }
+    }
+    for found in [&mut unexpected, &mut duplicated, &mut lost] {
+        found.sort_unstable();
+    }
+    let values = |found: &[(usize, &Value)]| {
+        let values: Vec<Value> = found.iter().map(|(_, value)| (*value).clone()).collect();
+        some(&values.iter().collect::<Vec<_>>())
+    };
+    if let Some((out, _)) = unexpected.first() {
+        let n = text::count(unexpected.len(), "element");
+        let lines = vec![format!("unexpected: {}", values(&unexpected)), format!("such as by {}", told(at(*out)))];
+        let tried = unexpected.iter().filter(|(_, value)| elements[*value].failed > 0).count();
+        let why = match tried {
+            0 => "that nobody put in",
+            tried if tried == unexpected.len() => "whose enqueue had failed",
+            _ => "that nobody put in, or whose enqueue had failed",
+        };
+        findings.wrong_because(format!("{n}{of} came out {why}."), lines, vec![*out]);
+    }
+    if let (true, Some((out, value))) = (once, duplicated.first()) {
+        let n = text::count(duplicated.len(), "element");
+        let lines =
+            vec![format!("duplicated: {}", values(&duplicated)), format!("{value} again by {}", told(at(*out)))];
+        let core = elements[*value].out.iter().chain(&elements[*value].may).copied().collect();
+        findings.wrong_because(format!("{n}{of} came out more often than put in."), lines, core);
+    }
+    if let (Some((add, value)), Some(empty)) = (lost.first(), found_empty) {
+        let put_in = if *add == AT_FIRST { "what is said of the beginning".into() } else { told(at(*add)) };
+        let n = text::count(lost.len(), "acknowledged element");
+        let by = format!("{} found nothing more", told(at(empty)));
+        if lost.len() > perhaps && !drains_perhaps {
+            let lines = vec![format!("lost: {}", values(&lost)), format!("{value} by {put_in}; {by}")];
+            let core = [*add, empty].into_iter().filter(|at| *at != AT_FIRST).collect();
+            findings.wrong_because(format!("{n}{of} lost."), lines, core);
+        } else {
+            let doubt = format!("{n}{of} never came out, but removals of unknown outcome may have taken them; {by}.");
+            findings.doubts.push(doubt);
+        }
+    }
+    if left > 0 {
+        let n = text::count(left, "acknowledged element");
+        findings.doubts.push(format!("{n}{of} never came out, and nobody emptied the queue after them."));
+    }
+    for element in elements.values() {
+        // As Jepsen counts: whatever was asked may have happened, and what failed was asked too.
+        let (asked, sure, out) = (element.may.len() + element.failed, element.sure.len(), element.out.len());
+        let ok = out.min(asked);
+        let counts = [
+            asked,
+            sure,
+            ok,
+            if asked == 0 { out } else { 0 },
+            if asked == 0 { 0 } else { out.saturating_sub(asked) },
+            sure.saturating_sub(out),
+            ok.saturating_sub(sure),
+        ];
+        theirs.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+    }
+    let overtaken = overtaken(history, &elements);
+    let enqueued = elements.values().map(|element| element.sure.len()).sum();
+    Ok([enqueued, dequeued, unexpected.len(), duplicated.len(), lost.len(), left, recovered, overtaken])
+}
+
+/// Whether a failed dequeue found the queue empty: it has no error, or the whole error is a name for that. Errors such
+/// as `:no-leader` or "pool exhausted" say nothing about the queue.
+fn says_empty(error: Option<&Value>) -> bool {
+    const NAMES: [&str; 10] = [
+        "empty",
+        "empty-queue",
+        "exhausted",
+        "no-element",
+        "no-item",
+        "no-job",
+        "no-message",
+        "not-found",
+        "nothing",
+        "queue-empty",
+    ];
+    match error {
+        None | Some(Value::Nil) => true,
+        Some(Value::Keyword(name) | Value::Text(name) | Value::Symbol(name)) => {
+            NAMES.contains(&name.to_lowercase().replace(['_', ' '], "-").as_str())
+        }
+        Some(_) => false,
+    }
+}
+
+/// How many elements were overtaken.
+fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, Element>) -> usize {
+    // (put in from, to; out from, to) of those that went in and came out once, by one dequeue.
+    let mut once: Vec<(u64, u64, u64, u64)> = Vec::new();
+    for element in elements.values() {
+        if let ([add], [out]) = (&element.may[..], &element.out[..]) {
+            let (add, out) = (&history.operations[*add], &history.operations[*out]);
+            if *plain(&out.op.f) == Function::Dequeue {
+                once.push((add.invoked.index, end(add), out.invoked.index, end(out)));
+            }
+        }
+    }
+    // Of those put in from a place on, the earliest that any was out.
+    once.sort_unstable();
+    let mut earliest: Vec<u64> = once.iter().map(|(.., out)| *out).collect();
+    for at in (1..earliest.len()).rev() {
+        earliest[at - 1] = earliest[at - 1].min(earliest[at]);
+    }
+    let is_overtaken = |(_, added, out, _): &&(u64, u64, u64, u64)| {
+        let later = once.partition_point(|(from, ..)| from <= added);
+        earliest.get(later).is_some_and(|first| first < out)
+    };
+    once.iter().filter(is_overtaken).count()
+}

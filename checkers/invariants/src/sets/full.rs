@@ -1,0 +1,278 @@
+//! Sets that are read again and again: what became of every element.
+//!
+//! Jepsen's `checker/set-full`. An element is *known* from the first moment at which an add of it
+//! had succeeded or a read that shows it was over. Reads are in the order of their invocations. An
+//! element is
+//!
+//! - *stable* if the last read that shows it began after the last read that doesn't;
+//! - *lost* if it was known before the last read that doesn't show it began, and no later read
+//!   shows it;
+//! - *never read* otherwise: it was added too late, or never.
+//!
+//! A stable element was *stale* if some read that began after it was known didn't show it; how long
+//! after it became known the last such read began is its latency. Lost elements, elements that
+//! nobody added (or whose add failed), and elements that stand twice in one read are violations;
+//! stale ones are counted. Jepsen's figures are given under its names besides (`stable-count`, …).
+//! Without a stable element nothing is known. Linear in the length of all
+//! reads, but for hashing and sorting.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use duress_checker_api::{Initial, Run, Settings, text};
+use duress_core::history::{Function, Moment, Outcome, Value};
+
+use super::nobody;
+use crate::describe::{of_key, some, told};
+use crate::findings::Findings;
+use crate::invariant::{Judgement, Unfit};
+use crate::operations::{self, by_key, given, nanos, was_there};
+
+pub(crate) const SET_FULL: Judgement = Judgement {
+    name: "set-full",
+    about: "Jepsen's set-full: each element stable, lost or never read, and how late: add x, read -> all elements",
+    judge,
+};
+
+/// What is known of an element.
+#[derive(Default)]
+struct Element {
+    /// The add that showed first that it is there, or the read; neither if it was there at first.
+    known: Option<(Moment, Option<usize>)>,
+    /// Its first add that may have happened.
+    added: Option<usize>,
+    /// Of the reads by their invocations: the last that shows it, and the last that does not.
+    present: Option<usize>,
+    absent: Option<usize>,
+}
+
+#[derive(Default)]
+struct Totals {
+    attempted: usize,
+    stable: usize,
+    lost: usize,
+    never_read: usize,
+    stale: usize,
+    unexpected: usize,
+    duplicated: usize,
+    stable_after: Vec<u64>,
+    lost_after: Vec<u64>,
+}
+
+fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
+    let mut findings = Findings::default();
+    let mut totals = Totals::default();
+    for (key, operations) in by_key(history) {
+        one(history, key, &operations, &settings.initial, &mut totals, &mut findings)?;
+    }
+    if totals.stable == 0 {
+        findings.doubts.push("No element was ever stably there: nothing to judge.".into());
+    }
+    let Totals { attempted, stable, lost, never_read, stale, unexpected, duplicated, stable_after, lost_after } =
+        totals;
+    for (name, value) in [
+        ("attempt-count", attempted),
+        ("stable-count", stable),
+        ("lost-count", lost),
+        ("never-read-count", never_read),
+        ("stale-count", stale),
+        ("duplicated-count", duplicated),
+    ] {
+        findings.figure(name, value);
+    }
+    for (name, value) in [
+        ("stable", stable),
+        ("lost", lost),
+        ("never_read", never_read),
+        ("stale", stale),
+        ("unexpected", unexpected),
+        ("duplicated", duplicated),
+    ] {
+        findings.figure(name, value);
+    }
+    findings.coverage.push(("elements read back", stable + lost, stable + lost + never_read));
+    let latencies = stable_latencies(&stable_after, &mut findings).filter(|_| !history.foreign).unwrap_or_default();
+    findings.latencies("until stably there", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);
+    findings.latencies("until lost", ["lost_p50_ms", "lost_p99_ms", "lost_max_ms"], lost_after);
+    findings.fine =
+        format!("{} stable, none lost, {never_read} never read.{latencies}", text::count(stable, "element"));
+    if stale > 0 {
+        findings.remarks.push(format!(
+            "{} {} missing from some later read.",
+            text::count(stale, "stable element"),
+            text::by_number(stale, "was", "were")
+        ));
+    }
+    Ok(findings)
+}
+
+/// Records the quantiles that Jepsen reports besides the median, p99 and maximum, and returns a sentence for the summary.
+fn stable_latencies(nanos: &[u64], findings: &mut Findings) -> Option<String> {
+    let mut sorted = nanos.to_vec();
+    sorted.sort_unstable();
+    let quantile = |percent: usize| Some(*sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1)? as f64 / 1e6);
+    let (median, p95, max) = (quantile(50)?, quantile(95)?, quantile(100)?);
+    findings.figures.extend([("stable_min_ms", quantile(0)?), ("stable_p95_ms", p95)]);
+    Some(format!(" Stable latency: median {median:.0} ms, p95 {p95:.0} ms, max {max:.0} ms."))
+}
+
+fn one<'h>(
+    history: &'h Run<'h>,
+    key: Option<&Value>,
+    operations: &[usize],
+    initial: &'h Initial,
+    totals: &mut Totals,
+    findings: &mut Findings,
+) -> Result<(), Unfit> {
+    let mut elements: BTreeMap<&'h Value, Element> = BTreeMap::new();
+    let mut failed: BTreeSet<&Value> = BTreeSet::new();
+    // In the order of their invocations.
+    let mut reads: Vec<(usize, Vec<&'h Value>)> = Vec::new();
+    let mut twice: Vec<(usize, &Value)> = Vec::new();
+    for at in operations {
+        let operation = &history.operations[*at];
+        match (&operation.op.f, operation.outcome) {
+            (_, Outcome::Fail) if super::adds(operation)? => drop(failed.insert(&operation.op.value)),
+            (_, outcome) if super::adds(operation)? => {
+                let element = elements.entry(&operation.op.value).or_default();
+                element.added.get_or_insert(*at);
+                if let (Outcome::Ok, Some(end)) = (outcome, operation.completed)
+                    && element.known.is_none_or(|(known, _)| end.index < known.index)
+                {
+                    element.known = Some((end, Some(*at)));
+                }
+            }
+            (Function::Read, Outcome::Ok) => {
+                let Some(read) = operations::elements(history, operation)? else { continue };
+                let mut read: Vec<&Value> = read.iter().collect();
+                read.sort_unstable();
+                twice.extend(read.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| (*at, pair[0])));
+                read.dedup();
+                reads.push((*at, read));
+            }
+            (Function::Read, _) => {}
+            _ => return Err(Unfit::function(operation, "add and read")),
+        }
+    }
+    for element in given(initial, key) {
+        elements.entry(element).or_default().known = Some((Moment { index: 0, time_ns: None, line: 0 }, None));
+    }
+    let mut strange: BTreeMap<&Value, usize> = BTreeMap::new();
+    for (at, read) in &reads {
+        let operation = &history.operations[*at];
+        let Some(end) = operation.completed else { continue };
+        for element in read {
+            // An element can't be seen before anybody asked for it.
+            let added = elements.get(*element).and_then(|element| element.added);
+            let possible = added.is_some_and(|add| history.operations[add].invoked.index < end.index);
+            if possible || was_there(initial, key, element) {
+                let element = elements.entry(element).or_default();
+                if element.known.is_none_or(|(known, _)| end.index < known.index) {
+                    element.known = Some((end, Some(*at)));
+                }
+            } else {
+                strange.entry(element).or_insert(*at);
+            }
+        }
+    }
+    last_reads(&reads, &mut elements);
+    tell_strange(history, key, &strange, &failed, findings);
+    totals.attempted += elements.values().filter(|element| element.added.is_some()).count()
+        + failed.iter().filter(|element| !elements.contains_key(*element)).count();
+    totals.unexpected += strange.len();
+    totals.duplicated += twice.len();
+    if let Some((at, element)) = twice.first() {
+        let n = text::count(twice.len(), "time");
+        let read = told(&history.operations[*at]);
+        findings.wrong(format!("One read shows an element{} twice, {n}: {element} in {read}.", of_key(key)), vec![*at]);
+    }
+    let invoked = |read: usize| history.operations[reads[read].0].invoked;
+    let mut lost: Vec<(Option<usize>, usize, &Value)> = Vec::new();
+    for (value, element) in &elements {
+        let after =
+            |moment: Moment| element.known.is_some_and(|(known, by)| by.is_none() || known.index < moment.index);
+        match (element.present, element.absent) {
+            (Some(present), absent) if absent.is_none_or(|absent| absent < present) => {
+                totals.stable += 1;
+                let late = absent.map(invoked).filter(|moment| after(*moment));
+                totals.stale += usize::from(late.is_some());
+                let known = element.known.and_then(|(known, _)| known.time_ns);
+                totals.stable_after.extend(match late {
+                    Some(late) => nanos(known, late.time_ns),
+                    None => known.map(|_| 0),
+                });
+            }
+            (present, Some(absent)) if after(invoked(absent)) => {
+                totals.lost += 1;
+                let since = present.map_or(element.known.map(|(known, _)| known), |present| Some(invoked(present)));
+                let known = element.known.and_then(|(known, _)| known.time_ns);
+                totals.lost_after.extend(nanos(known, since.and_then(|since| since.time_ns)));
+                lost.push((element.known.and_then(|(_, by)| by), reads[absent].0, value));
+            }
+            _ => totals.never_read += 1,
+        }
+    }
+    lost.sort_unstable();
+    if let Some((by, absent, value)) = lost.first() {
+        let all: Vec<&Value> = lost.iter().map(|(.., value)| *value).collect();
+        let read = told(&history.operations[*absent]);
+        let known = by.map_or("what is said of the beginning".into(), |by| told(&history.operations[by]));
+        let lines = vec![
+            format!("lost: {}", some(&all)),
+            format!("{value} was there by {known};"),
+            format!("{read} doesn't show it, and no read that began later does."),
+        ];
+        let (n, of) = (text::count(lost.len(), "element"), of_key(key));
+        let core = elements[*value].added.into_iter().chain(*by).chain([*absent]).collect();
+        findings.wrong_because(format!("{n}{of} lost."), lines, core);
+    }
+    Ok(())
+}
+
+/// Of each element the last read that shows it and the last that does not. Linear in the length of
+/// all reads: from the last read on backwards, those that all reads so far show are kept.
+fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, Element>) {
+    let mut everywhere: Option<Vec<&Value>> = None;
+    for (number, (_, read)) in reads.iter().enumerate().rev() {
+        for value in read {
+            if let Some(element) = elements.get_mut(*value) {
+                element.present = element.present.max(Some(number));
+            }
+        }
+        everywhere = Some(match everywhere {
+            None => {
+                for element in elements.values_mut().filter(|element| element.present != Some(number)) {
+                    element.absent = Some(number);
+                }
+                read.clone()
+            }
+            Some(before) => {
+                let (kept, missing): (Vec<&Value>, Vec<&Value>) =
+                    before.into_iter().partition(|value| read.binary_search(value).is_ok());
+                for value in missing {
+                    if let Some(element) = elements.get_mut(value) {
+                        element.absent = Some(number);
+                    }
+                }
+                kept
+            }
+        });
+    }
+}
+
+fn tell_strange(
+    history: &Run<'_>,
+    key: Option<&Value>,
+    strange: &BTreeMap<&Value, usize>,
+    failed: &BTreeSet<&Value>,
+    findings: &mut Findings,
+) {
+    let Some((_, first)) = strange.iter().min_by_key(|(value, at)| (**at, **value)) else { return };
+    let values: Vec<&Value> = strange.keys().copied().collect();
+    let tried = values.iter().filter(|value| failed.contains(*value)).count();
+    let n = text::count(strange.len(), "element");
+    findings.wrong_because(
+        format!("{n}{} read {}.", of_key(key), nobody(strange.len(), tried)),
+        vec![format!("unexpected: {}", some(&values)), format!("first in {}", told(&history.operations[*first]))],
+        vec![*first],
+    );
+}

@@ -1,0 +1,30 @@
+//! Grow-only sets: one final read (`set-final`), every read (`set-full`), and final reads from every node ([`Set`]).
+
+mod convergence;
+pub(crate) mod final_read;
+pub(crate) mod full;
+
+use duress_core::history::{Function, Operation, Value};
+
+use crate::invariant::Unfit;
+
+pub use self::convergence::Set;
+
+/// Whether an operation adds an element: to a set, or to all nodes of a broadcast.
+fn adds(operation: &Operation) -> Result<bool, Unfit> {
+    let adds = operation.op.f == Function::Add || operation.op.f.name() == "broadcast";
+    if adds && operation.result == Some(Value::Bool(false)) && operation.op.value != Value::Bool(false) {
+        let why = "it answered false: the element was there before, or it was not added; set takes it for the first";
+        return Err(Unfit::new(operation, why));
+    }
+    Ok(adds)
+}
+
+/// `that nobody added`, or `whose add had failed` if somebody tried.
+fn nobody(all: usize, tried: usize) -> &'static str {
+    match tried {
+        0 => "that nobody added",
+        tried if tried == all => "whose add had failed",
+        _ => "that nobody added, or whose add had failed",
+    }
+}

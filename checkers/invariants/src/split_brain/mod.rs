@@ -1,0 +1,181 @@
+//! Split brain: did two nodes act as leader at the same time, and were acknowledged writes lost?
+//!
+//! Observations give each node's role and term, and replies name the node that answered. Within each shard, these
+//! are violations:
+//!
+//! - two nodes led in the same term;
+//! - a node acknowledged a write, or served a read that only leaders serve, after another node had acknowledged a
+//!   write in a higher term;
+//! - where replies carry no term, two nodes acknowledged writes alternately while both were observed to lead;
+//! - log digests differ at the same index.
+//!
+//! So is an acknowledged write that the final reads prove missing. Overlapping leadership alone is no violation: a
+//! deposed leader cannot know at once that it was deposed. It is reported as a remark, like the number of leader
+//! changes. A leaderless target is checked by its final reads alone.
+
+mod digests;
+mod election;
+mod leaders;
+mod lost;
+mod overlap;
+mod roles;
+mod shards;
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
+use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
+
+use self::shards::Shard;
+
+/// Checks that each shard had one acting leader at a time, and that the final reads show no lost write.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SplitBrain;
+
+impl Judge for SplitBrain {
+    fn name(&self) -> &'static str {
+        "split-brain"
+    }
+
+    fn about(&self) -> &'static str {
+        "no two nodes of a shard acted as leader at once, and final reads show no lost write: any operations"
+    }
+
+    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let mut findings = Findings::default();
+        let leaderless = leaderless(run);
+        let mut overlap = overlap::Overlap::default();
+        let shards = if leaderless { Vec::new() } else { Shard::all(run) };
+        for shard in &shards {
+            leaders::same_term(shard, &mut findings);
+            leaders::acted(shard, &mut findings);
+            leaders::served(shard, &mut findings);
+            roles::check(shard, &mut findings);
+            digests::diverged(shard, &mut findings);
+            overlap.add(shard);
+        }
+        let two_leaders = !findings.violations.is_empty() || !findings.doubts.is_empty();
+        let compared = lost::missing(run, &mut findings);
+
+        let writes = run.operations.iter().filter(|operation| acknowledged(operation) && !operation.op.is_probe());
+        let writes = writes.count();
+        let mut report = match (findings.violations.first(), findings.doubts.first()) {
+            (Some(first), _) => Report::invalid(self.name(), first.summary.clone()),
+            (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
+            (None, None) => {
+                let leaders = match (leaderless, findings.attributed) {
+                    (true, _) => "No node was observed to lead.",
+                    (false, 0) if writes > 0 => "No write could be attributed to a node whose role was known.",
+                    (false, _) => "No two nodes acted as leader at once.",
+                };
+                let writes = text::count(compared, "acknowledged write");
+                let loss = if compared > 0 { format!(" Final reads show no loss among {writes}.") } else { "".into() };
+                Report::valid(self.name(), format!("{leaders}{loss}"))
+            }
+        };
+        report.core = findings.violations.first().map(|first| first.core.clone()).unwrap_or_default();
+        for violation in findings.violations {
+            // What the report opens with needn't be said again.
+            if violation.summary != report.summary {
+                report.explanation.push(violation.summary);
+            }
+            report.explanation.extend(violation.lines.into_iter().map(|line| format!("  {line}")));
+        }
+        for (summary, lines) in findings.doubts {
+            report.explanation.extend((summary != report.summary).then_some(summary));
+            report.explanation.extend(lines.into_iter().map(|line| format!("  {line}")));
+        }
+        report.explanation.extend(overlap.remark(two_leaders));
+        report.figures = findings.figures.into_iter().map(|(name, value)| (name.into(), value)).collect();
+        report.figure("two_believed_ms", overlap.total().as_secs_f64() * 1e3);
+        report.figure("duels", overlap.times() as f64);
+        report.cover("writes attributed", findings.attributed, writes);
+        if !leaderless {
+            let elections = election::Elections::of(run);
+            report.explanation.extend(elections.remark(run));
+            for (name, value) in elections.figures() {
+                report.figure(name, value);
+            }
+        }
+        report
+    }
+}
+
+/// When which node's process ended.
+fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
+    let deadly = run.faults.iter().filter(|fault| kills(&fault.kind));
+    deadly.flat_map(|fault| fault.hosts.iter().filter_map(|host| Some((fault.start?, host))))
+}
+
+/// What has been found so far.
+#[derive(Default)]
+struct Findings {
+    violations: Vec<Violation>,
+    /// Possible violations that the history cannot prove: a summary and its explanation.
+    doubts: Vec<(String, Vec<String>)>,
+    /// How many acknowledged writes are known to come from a node in a known term or role.
+    attributed: usize,
+    figures: BTreeMap<&'static str, f64>,
+}
+
+struct Violation {
+    summary: String,
+    lines: Vec<String>,
+    /// The operations that show it.
+    core: Vec<usize>,
+}
+
+impl Findings {
+    /// Adds one shard's count to a metric.
+    fn count(&mut self, name: &'static str, count: usize) {
+        *self.figures.entry(name).or_default() += count as f64;
+    }
+
+    fn violation(&mut self, summary: String, lines: Vec<String>) {
+        self.shown_by(Vec::new(), summary, lines);
+    }
+
+    /// One that these operations show.
+    fn shown_by(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
+        core.sort_unstable();
+        core.dedup();
+        self.violations.push(Violation { summary, lines, core });
+    }
+}
+
+/// What nodes said, in order.
+fn reports<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)> {
+    run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Observation(report) => Some((event.time, report)),
+        _ => None,
+    })
+}
+
+/// Nobody ever said that it leads, or answered in a term. (A term of zero alone means nothing:
+/// the first one of a primary-backup target may be numbered so.)
+fn leaderless(run: &Run<'_>) -> bool {
+    reports(run).all(|(_, report)| !report.leads && report.term.unwrap_or(0) == 0)
+        && run.operations.iter().all(|operation| operation.term.unwrap_or(0) == 0)
+}
+
+/// Whether an operation changes something of the target's when it succeeds: all do that are not known
+/// to look only.
+fn changes(op: &Op) -> bool {
+    match &op.f {
+        f if f.reads() => false,
+        // The resource behind a lock accepts or rejects an access, not the target.
+        Function::Other(name) => !matches!(name.as_str(), "access" | "contains" | "peek" | "ping"),
+        Function::Txn => op
+            .value
+            .as_sequence()
+            .unwrap_or_default()
+            .iter()
+            .any(|micro| !matches!(micro.as_sequence(), Some([Value::Keyword(name), ..]) if name == "r")),
+        _ => true,
+    }
+}
+
+/// Whether an operation was acknowledged and changed something.
+fn acknowledged(operation: &Operation) -> bool {
+    operation.outcome == Outcome::Ok && changes(&operation.op)
+}

@@ -1,0 +1,393 @@
+//! One pass over the steps: who read and wrote which versions, in which order they stand, and all that is
+//! wrong without any cycle.
+//!
+//! Lists tell the order of their appends by themselves (Kingsbury and Alvaro, *Elle*, VLDB 2020, §4.2):
+//! the longest list that was read of a key is its order of versions, of which every other read must be a
+//! beginning. What nobody read came after that. Registers tell nothing: of theirs all versions are such a
+//! rest.
+
+mod overwrites;
+
+use duress_checker_api::isolation::Phenomenon;
+
+use crate::anomaly::Evidence;
+use crate::facts::{Facts, Rows, Tail, Touch, UNREAD};
+use crate::history::{End, History, Kind, NONE, Step, What};
+use crate::keys;
+use crate::prefetch::{BLOCK, prefetch};
+
+/// The longest list that was read of a key, as a range of the elements, and who read it.
+#[derive(Clone, Copy)]
+struct Longest {
+    from: u32,
+    length: u32,
+    reader: u32,
+}
+
+/// What the transaction at hand did to a key so far.
+#[derive(Clone, Copy)]
+struct State {
+    transaction: u32,
+    /// The last version that it wrote.
+    own: u32,
+    /// Where that stands among the writes.
+    place: u32,
+    /// The last version that it read before it wrote; [`UNREAD`] if it did not.
+    read: u32,
+}
+
+impl<'h> Facts<'h> {
+    /// Sees a history so. O(micro-operations + elements).
+    pub(crate) fn new(history: &'h History) -> Facts<'h> {
+        let mut facts = Facts {
+            history,
+            committed: history.transactions.iter().map(|transaction| transaction.end == End::Committed).collect(),
+            reads: Rows::with_capacity(history.len(), history.micro_operations() / 2),
+            writes: Rows::with_capacity(history.len(), history.micro_operations() / 2),
+            next: vec![NONE; history.writer.len()],
+            first: vec![NONE; history.keys as usize],
+            sources: Vec::new(),
+            tails: Vec::new(),
+            positions: Vec::new(),
+            witness: Vec::new(),
+            assumed: Vec::new(),
+            anomalies: Vec::new(),
+        };
+        let longest = longest(history);
+        facts.witness = longest.iter().map(|longest| longest.reader).collect();
+        let mut pass = Pass {
+            places: vec![NONE; history.writer.len()],
+            facts: &mut facts,
+            longest,
+            updates: Vec::new(),
+            overwriters: Vec::new(),
+        };
+        match history.kind {
+            Kind::ListAppend => pass.order(),
+            Kind::Register => pass.observed(),
+        }
+        pass.touches();
+        pass.ends();
+        let Pass { places, mut overwriters, .. } = pass;
+        facts.positions = places;
+        facts.sources =
+            facts.reads.all().iter().map(|read| facts.committed_writer(read.version).unwrap_or(NONE)).collect();
+        if history.kind == Kind::Register {
+            overwriters.dedup();
+            facts.anomalies.extend(overwrites::write_cycle(&facts, &overwriters));
+            keys::assume(&mut facts);
+        }
+        facts
+    }
+}
+
+fn longest(history: &History) -> Vec<Longest> {
+    let mut longest = vec![Longest { from: 0, length: 0, reader: NONE }; history.keys as usize];
+    if history.kind == Kind::Register {
+        return longest;
+    }
+    for transaction in 0..history.len() as u32 {
+        for step in history.steps(transaction) {
+            if let What::List { from, length } = step.what
+                && length > longest[step.key as usize].length
+            {
+                longest[step.key as usize] = Longest { from, length, reader: transaction };
+            }
+        }
+    }
+    longest
+}
+
+struct Pass<'f, 'h> {
+    facts: &'f mut Facts<'h>,
+    longest: Vec<Longest>,
+    /// Each version's place in the order of its key; [`NONE`] if it has none.
+    places: Vec<u32>,
+    /// Who read a key and then wrote it: the last version written, and what had been read.
+    updates: Vec<(u32, u32)>,
+    /// Transactions that may have written a key after reading another transaction's version of it, ascending.
+    overwriters: Vec<u32>,
+}
+
+impl Pass<'_, '_> {
+    /// Whether a version may be read; if not, that is told.
+    fn seen(&mut self, reader: u32, version: u32) -> bool {
+        let history = self.facts.history;
+        let writer = history.writer[version as usize];
+        if writer == NONE {
+            self.facts.found(Phenomenon::GarbageRead, || Evidence::Read { reader, version });
+            return false;
+        }
+        if self.facts.committed[writer as usize] {
+            return true;
+        }
+        if history.transactions[writer as usize].end == End::Aborted {
+            self.facts.found(Phenomenon::G1a, || Evidence::Read { reader, version });
+            return false;
+        }
+        self.facts.committed[writer as usize] = true;
+        true
+    }
+
+    /// Puts each list's versions in order.
+    fn order(&mut self) {
+        let history = self.facts.history;
+        for key in 0..history.keys {
+            let Longest { from, length, reader } = self.longest[key as usize];
+            // The last version that counts, and who wrote one since then that doesn't.
+            let (mut last, mut aborted) = (NONE, NONE);
+            for (place, version) in history.list(from, length).iter().copied().enumerate() {
+                if std::mem::replace(&mut self.places[version as usize], place as u32) != NONE {
+                    self.facts.found(Phenomenon::DuplicateElements, || Evidence::Read { reader, version });
+                    continue;
+                }
+                let writer = history.writer[version as usize];
+                if !self.seen(reader, version) {
+                    aborted = writer;
+                    continue;
+                }
+                if aborted != NONE {
+                    let evidence = || Evidence::Pair { first: aborted, second: writer, key };
+                    self.facts.found(Phenomenon::DirtyUpdate, evidence);
+                    aborted = NONE;
+                }
+                match last {
+                    NONE => self.facts.first[key as usize] = version,
+                    last => self.facts.next[last as usize] = version,
+                }
+                last = version;
+            }
+        }
+    }
+
+    /// Finds which versions of registers may not be read, and who committed though nobody told him.
+    fn observed(&mut self) {
+        let history = self.facts.history;
+        let is_committed = |version: u32| self.facts.committed_writer(version).is_some();
+        let doubtful: Vec<bool> = (0..history.writer.len() as u32).map(|version| !is_committed(version)).collect();
+        if !doubtful.contains(&true) {
+            return;
+        }
+        for reader in 0..history.len() as u32 {
+            for step in history.steps(reader) {
+                if let What::Read(version) = step.what
+                    && doubtful.get(version as usize) == Some(&true)
+                {
+                    self.seen(reader, version);
+                }
+            }
+        }
+    }
+
+    /// What a list shows that doesn't fit the order of its key.
+    fn misfit(&mut self, reader: u32, key: u32, list: &[u32]) {
+        let first = self.longest[key as usize].reader;
+        let evidence = || Evidence::Pair { first, second: reader, key };
+        self.facts.found(Phenomenon::IncompatibleOrder, evidence);
+        for version in list {
+            if self.places[*version as usize] == NONE {
+                self.seen(reader, *version);
+            }
+        }
+    }
+
+    /// Collects external reads and final writes.
+    fn touches(&mut self) {
+        let history = self.facts.history;
+        let new = State { transaction: NONE, own: NONE, place: 0, read: UNREAD };
+        let mut states = vec![new; history.keys as usize];
+        // Versions that their own transaction replaced.
+        let mut replaced: Vec<bool> = Vec::new();
+        for transaction in 0..history.len() as u32 {
+            if history.kind == Kind::Register && (transaction as usize).is_multiple_of(BLOCK) {
+                let steps = (transaction..history.len() as u32).take(BLOCK).flat_map(|next| history.steps(next));
+                prefetch(steps.map(|step| match step.what {
+                    What::Read(version) | What::Write(version) => *history.writer.get(version as usize).unwrap_or(&0),
+                    _ => 0,
+                }));
+            }
+            let committed = self.facts.committed[transaction as usize];
+            for Step { key, what } in history.steps(transaction).iter().copied() {
+                let state = &mut states[key as usize];
+                if state.transaction != transaction {
+                    *state = State { transaction, ..new };
+                }
+                let last = match what {
+                    What::Write(version) if state.own == NONE => {
+                        state.own = version;
+                        state.place = self.facts.writes.place();
+                        if committed {
+                            self.facts.writes.push(Touch { key, version });
+                            if state.read != UNREAD {
+                                let read = state.read;
+                                self.update(transaction, key, version, read);
+                            }
+                        }
+                        continue;
+                    }
+                    What::Write(version) => {
+                        let (earlier, later) = (self.places[state.own as usize], self.places[version as usize]);
+                        // Who has no place comes after all that have one.
+                        if committed && later != NONE && earlier > later {
+                            let first = self.longest[key as usize].reader;
+                            let evidence = || Evidence::Pair { first, second: transaction, key };
+                            self.facts.found(Phenomenon::IncompatibleOrder, evidence);
+                        }
+                        replaced.resize(history.writer.len(), false);
+                        replaced[state.own as usize] = true;
+                        state.own = version;
+                        if committed {
+                            self.facts.writes.replace(state.place, version);
+                        }
+                        continue;
+                    }
+                    What::Unseen => continue,
+                    What::Read(version) => version,
+                    What::List { from, length } => {
+                        let list = history.list(from, length);
+                        let order = self.longest[key as usize];
+                        if from != order.from && *list != history.list(order.from, order.length)[..list.len()] {
+                            self.misfit(transaction, key, list);
+                            continue;
+                        }
+                        list.last().copied().unwrap_or(NONE)
+                    }
+                };
+                let early = state.own == NONE && last != NONE && history.writer[last as usize] == transaction;
+                if state.own != NONE || early {
+                    if last != state.own {
+                        let evidence = || Evidence::Pair { first: transaction, second: transaction, key };
+                        self.facts.found(Phenomenon::Internal, evidence);
+                        self.overwriters.push(transaction);
+                    }
+                    continue;
+                }
+                if state.read != UNREAD && state.read != last {
+                    let evidence = || Evidence::Pair { first: transaction, second: transaction, key };
+                    self.facts.found(Phenomenon::NonRepeatableRead, evidence);
+                }
+                state.read = last;
+                if last == NONE || history.writer[last as usize] != NONE {
+                    self.facts.reads.push(Touch { key, version: last });
+                }
+            }
+            self.facts.reads.end();
+            self.facts.writes.end_sorted();
+        }
+        if replaced.is_empty() {
+            return;
+        }
+        for reader in 0..history.len() as u32 {
+            for at in 0..self.facts.reads.of(reader).len() {
+                let version = self.facts.reads.of(reader)[at].version;
+                if version != NONE && replaced[version as usize] {
+                    self.facts.found(Phenomenon::G1b, || Evidence::Read { reader, version });
+                }
+            }
+        }
+    }
+
+    /// A transaction writes a key that it had read. If others wrote it in between, an update is lost.
+    fn update(&mut self, transaction: u32, key: u32, version: u32, read: u32) {
+        self.overwriters.push(transaction);
+        let next = self.facts.after(Touch { key, version: read });
+        if next != NONE && self.facts.writer(next) != transaction {
+            let first = self.facts.writer(next);
+            self.facts.found(Phenomenon::LostUpdate, || Evidence::Pair { first, second: transaction, key });
+        } else if next == NONE {
+            self.updates.push((version, read));
+        }
+    }
+
+    /// Committed writes without a place come after all that have one.
+    fn ends(&mut self) {
+        let history = self.facts.history;
+        // Of two that updated the same version one is lost, whatever their order.
+        let mut updates = std::mem::take(&mut self.updates);
+        updates.sort_unstable_by_key(|(version, read)| (*read, history.key_of[*version as usize], *version));
+        for pair in updates.windows(2) {
+            let key = history.key_of[pair[0].0 as usize];
+            if pair[0].1 == pair[1].1 && key == history.key_of[pair[1].0 as usize] {
+                let (first, second) = (self.facts.writer(pair[0].0), self.facts.writer(pair[1].0));
+                self.facts.found(Phenomenon::LostUpdate, || Evidence::Pair { first, second, key });
+            }
+        }
+        let mut tail_of = vec![NONE; history.keys as usize];
+        let mut tails: Vec<Tail> = Vec::new();
+        let is_unplaced =
+            |touch: &&Touch| history.kind == Kind::Register || self.places[touch.version as usize] == NONE;
+        let mut sizes = vec![0u32; history.keys as usize];
+        self.facts.writes.all().iter().filter(is_unplaced).for_each(|touch| sizes[touch.key as usize] += 1);
+        for touch in self.facts.writes.all().iter().filter(is_unplaced) {
+            let tail = &mut tail_of[touch.key as usize];
+            if *tail == NONE {
+                *tail = tails.len() as u32;
+                let after = self.last(touch.key);
+                let versions = Vec::with_capacity(sizes[touch.key as usize] as usize);
+                tails.push(Tail { key: touch.key, after, versions, updater: NONE });
+            }
+            tails[*tail as usize].versions.push(touch.version);
+        }
+        for (version, read) in updates.iter().copied() {
+            let tail = tail_of[history.key_of[version as usize] as usize];
+            if let Some(tail) = tails.get_mut(tail as usize).filter(|tail| tail.after == read) {
+                tail.updater = version;
+            }
+        }
+        tails.sort_unstable_by_key(|tail| tail.key);
+        for mut tail in tails {
+            if tail.versions.len() > 1 && !self.by_commits(&mut tail.versions) {
+                self.facts.tails.push(tail);
+                continue;
+            }
+            let mut last = tail.after;
+            for version in tail.versions {
+                match last {
+                    NONE => self.facts.first[tail.key as usize] = version,
+                    last => self.facts.next[last as usize] = version,
+                }
+                last = version;
+            }
+        }
+        if !history.commits.is_empty() {
+            self.overtaken(&updates);
+        }
+    }
+
+    /// Puts versions of a key into the order in which the database says that they were committed; `false` if it
+    /// doesn't say so of all of them.
+    fn by_commits(&self, versions: &mut [u32]) -> bool {
+        let history = self.facts.history;
+        if history.commits.is_empty() {
+            return false;
+        }
+        versions.sort_by_key(|version| history.commits.get(self.facts.writer(*version) as usize));
+        versions.windows(2).all(|pair| history.committed_before(self.facts.writer(pair[0]), self.facts.writer(pair[1])))
+    }
+
+    /// Finds updates between whose read and write somebody else wrote, where that is known only now.
+    fn overtaken(&mut self, updates: &[(u32, u32)]) {
+        let mut sorted = updates.to_vec();
+        sorted.sort_unstable();
+        for (version, read) in updates.iter().copied() {
+            let key = self.facts.history.key_of[version as usize];
+            let next = self.facts.after(Touch { key, version: read });
+            // Two updates of one version were told before.
+            let told = sorted.binary_search(&(next, read)).is_ok();
+            if next != NONE && !told && self.facts.writer(next) != self.facts.writer(version) {
+                let (first, second) = (self.facts.writer(next), self.facts.writer(version));
+                self.facts.found(Phenomenon::LostUpdate, || Evidence::Pair { first, second, key });
+            }
+        }
+    }
+
+    /// The last version of a key that has a place and counts.
+    fn last(&self, key: u32) -> u32 {
+        let Longest { from, length, .. } = self.longest[key as usize];
+        let counts = |version: &u32| {
+            let writer = self.facts.history.writer[*version as usize];
+            writer != NONE && self.facts.history.transactions[writer as usize].end != End::Aborted
+        };
+        self.facts.history.list(from, length).iter().copied().rev().find(counts).unwrap_or(NONE)
+    }
+}

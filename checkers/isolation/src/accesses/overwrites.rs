@@ -1,0 +1,70 @@
+//! G0 on registers: write cycles in the version order that reads force.
+//!
+//! A transaction that reads a version and then writes the same key installs a later version ("writes follow
+//! reads": Kingsbury and Alvaro, *Elle*, VLDB 2020). No other pair of operations orders versions at read
+//! uncommitted, because a read may be stale: neither two reads of a key, nor a read after the reader's own write.
+//!
+//! Each of these write dependencies runs parallel to a read dependency, so stronger levels need none of them.
+
+use duress_checker_api::isolation::{Order, Phenomenon};
+
+use crate::anomaly::{Anomaly, Because, Evidence, Link};
+use crate::components::Components;
+use crate::cycles::{Close, Walk};
+use crate::facts::Facts;
+use crate::graph::{Graph, Mask, Why};
+use crate::history::{NONE, What};
+
+/// How many edges may be followed to shorten the cycle.
+const MAX_EFFORT: u64 = 1_000_000;
+
+/// The G0 anomaly of a register history, if it has one. Only `candidates`, in ascending order, may have
+/// overwritten a version that they read.
+pub(super) fn write_cycle(facts: &Facts<'_>, candidates: &[u32]) -> Option<Anomaly> {
+    let links = overwrites(facts, candidates);
+    if links.len() < 2 {
+        return None;
+    }
+    let edges: Vec<(u32, u32, Why)> = links.iter().map(|link| (link.from, link.to, Why::Write)).collect();
+    let (graph, mask) = (Graph::new(facts.history.len(), &edges), Mask::of(&[Why::Write]));
+    let components = Components::new(&graph, mask, None);
+    if components.cycles == 0 {
+        return None;
+    }
+    let (starts, mut effort) = (components.entangled(&graph, mask, None), MAX_EFFORT);
+    let closes = |start: u32, node: u32| (start == node).then_some(Close::Here);
+    let cycle = Walk::new(&graph, mask, &starts, &mut effort).shortest(closes)?;
+    let link = |at: usize| {
+        let (from, to) = (cycle[at].0, cycle[(at + 1) % cycle.len()].0);
+        links[links.partition_point(|link| link.to < to)..].iter().find(|link| link.from == from).copied()
+    };
+    let evidence = Evidence::Cycle((0..cycle.len()).map(link).collect::<Option<_>>()?);
+    Some(Anomaly { phenomenon: Phenomenon::G0, order: Order::Free, count: components.cycles, evidence })
+}
+
+/// Every overwrite of a version that the overwriter had read, ordered by overwriter.
+fn overwrites(facts: &Facts<'_>, candidates: &[u32]) -> Vec<Link> {
+    let history = facts.history;
+    let mut links = Vec::new();
+    // Per key: the last transaction that wrote it in this backward scan, and the version.
+    let mut next_write = vec![(NONE, NONE); history.keys as usize];
+    for to in candidates.iter().copied().filter(|to| facts.committed[*to as usize]) {
+        for step in history.steps(to).iter().rev() {
+            let (writer, later) = next_write[step.key as usize];
+            match step.what {
+                What::Write(version) => next_write[step.key as usize] = (to, version),
+                What::Read(earlier) if writer == to => {
+                    let Some(from) = facts.committed_writer(earlier).filter(|from| *from != to) else { continue };
+                    // Only a transaction's final write of a key has a place in the version order.
+                    let writes = facts.writes.of(from);
+                    let found = writes.binary_search_by_key(&step.key, |write| write.key);
+                    if found.is_ok_and(|found| writes[found].version == earlier) {
+                        links.push(Link { from, to, because: Because::Overwrote { earlier, later, seen_by: to } });
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+    links
+}

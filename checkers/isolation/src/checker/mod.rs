@@ -1,0 +1,260 @@
+//! Transactions on lists and registers: which isolation they show.
+//!
+//! Everything is found and decided by [`decide()`]; here it becomes a report. The levels that a
+//! history must keep are [`Settings::isolation`]; without any it is the strongest that it can show.
+
+mod anomalies;
+mod report;
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use duress_checker_api::isolation::{ISOLATION, Level, Levels};
+use duress_checker_api::{Budget, Deadline, Initial, Judge, Report, Run, Settings, Verdict, text};
+use duress_core::history::packed::{Numbers, Plain};
+use duress_core::history::{Operation, Outcome, Value};
+use duress_core::plugin::{Opt, Opts};
+
+use crate::history::Kind;
+use crate::packed::read_numbers;
+use crate::read::{Read, Unfit, read_any};
+use crate::sets::sets;
+
+pub use self::anomalies::{AnomalyRecord, anomalies};
+
+/// The checker for each kind of transaction, in listing order.
+#[inline(never)]
+pub fn all() -> &'static [&'static dyn Judge] {
+    const ALL: &[&dyn Judge] = &[
+        &Transactions { kind: Kind::ListAppend, level: None },
+        &Transactions { kind: Kind::Register, level: None },
+        &Sets,
+    ];
+    ALL
+}
+
+/// Judges transactions of one kind.
+pub struct Transactions {
+    /// What they do.
+    pub kind: Kind,
+    /// What they must keep, unless the settings say otherwise; `None`: the strongest there is.
+    pub level: Option<Level>,
+}
+
+static OPTIONS: &[Opt] = &[ISOLATION];
+
+impl Transactions {
+    /// The judge of a kind, with the level that [`ISOLATION`] says.
+    pub fn chosen(kind: Kind, options: &Opts) -> Transactions {
+        Transactions { kind, level: Level::named(options.choice(ISOLATION.name)) }
+    }
+}
+
+/// Judges transactions that add to sets and read them, each element as a register of its own.
+pub struct Sets;
+
+impl Judge for Sets {
+    fn name(&self) -> &'static str {
+        "set-add"
+    }
+
+    fn about(&self) -> &'static str {
+        "transactions on sets keep an isolation level (--level): txn [[:add k v] [:r k #{v ...}] ...], each element added once"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+        Transactions::chosen(Kind::Register, options).level.map(|level| Box::new(SetsAt(level)) as Box<dyn Judge>)
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        SetsAt(Level::StrictSerializable).judge(run, settings)
+    }
+}
+
+/// [`Sets`] at a level.
+struct SetsAt(Level);
+
+impl Judge for SetsAt {
+    fn name(&self) -> &'static str {
+        Sets.name()
+    }
+
+    fn about(&self) -> &'static str {
+        Sets.about()
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        duress_checker_api::of_the_workload(run, |run| {
+            let unfit = |error: Unfit| unfit(self.name(), run, &error);
+            let deadline = Deadline::after(settings.budget.time);
+            let registers = match sets(&run.operations) {
+                Ok(registers) => registers,
+                Err(error) => return unfit(error),
+            };
+            let timed = run.operations.iter().any(ended);
+            let read = match read_any(&registers, Kind::Register, timed, &|_, _| None) {
+                Ok(read) => read.of_sets(),
+                Err(error) => return unfit(error),
+            };
+            check(self.name(), read, run, settings.isolation.or_default(self.0), settings, deadline)
+        })
+    }
+}
+
+/// Whether an operation was committed at a known moment. Histories that know only sessions have none of these.
+fn ended(operation: &Operation) -> bool {
+    operation.outcome == Outcome::Ok && operation.completed.is_some()
+}
+
+impl Judge for Transactions {
+    fn name(&self) -> &'static str {
+        match self.kind {
+            Kind::ListAppend => "list-append",
+            Kind::Register => "rw-register",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self.kind {
+            Kind::ListAppend => {
+                "transactions on lists keep an isolation level (--level): txn [[:append k v] [:r k [v ...]] ...]"
+            }
+            Kind::Register => {
+                "transactions on registers keep an isolation level (--level): txn [[:w k v] [:r k v] ...]"
+            }
+        }
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+        Some(Box::new(Transactions::chosen(self.kind, options)))
+    }
+
+    fn heeds(&self, initial: &Initial) -> bool {
+        match initial {
+            Initial::Usual => true,
+            Initial::Any => false,
+            Initial::Given(_) => self.kind == Kind::Register,
+        }
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        duress_checker_api::of_the_workload(run, |run| self.report(run, settings))
+    }
+}
+
+/// How long a history with repeated values is searched before the linearizability checker gets its turn.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
+
+impl Transactions {
+    fn request(&self, settings: &Settings) -> Levels {
+        settings.isolation.or_default(self.level.unwrap_or(Level::StrictSerializable))
+    }
+
+    fn report(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let deadline = Deadline::after(settings.budget.time);
+        let timed = run.operations.iter().any(ended);
+        let initial = |object: Option<&Value>, key: &Value| match (settings.initial.of(object)?, object) {
+            (by_key @ Value::Map(_), Some(_)) => Initial::Given(by_key.clone()).of(Some(key)).cloned(),
+            (value, Some(_)) => Some(value.clone()),
+            (_, None) => settings.initial.of(Some(key)).cloned(),
+        };
+        let read = match read_any(&run.operations, self.kind, timed, &initial) {
+            Ok(read) => read,
+            Err(error) => return unfit(self.name(), run, &error),
+        };
+        let attempt = |read, deadline| check(self.name(), read, run, self.request(settings), settings, deadline);
+        if self.kind == Kind::Register
+            && read.has_repeats()
+            && timed
+            && run.operations.iter().all(is_linearizable_input)
+        {
+            let first = attempt(read.clone(), Deadline::after(FIRST_ATTEMPT.min(deadline.remaining() / 4)));
+            if !first.is_out_of_time() {
+                return first;
+            }
+            if let Some(report) = self.by_linearizability(run, settings, deadline.halfway()) {
+                return report;
+            }
+        }
+        attempt(read, deadline)
+    }
+
+    /// Strict serializability is linearizability of whole transactions, and that search does not need unique values.
+    /// Returns its report if that settles the request.
+    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Report> {
+        let budget = Budget { time: deadline.remaining(), ..settings.budget };
+        let mut report =
+            duress_linearizability::named("multi-register")?.judge(run, &Settings { budget, ..settings.clone() });
+        let is_exact = self.request(settings) == Levels::of(Level::StrictSerializable);
+        let conclusion = match report.verdict {
+            Verdict::Valid => "strict-serializable, which implies every other level",
+            Verdict::Invalid if is_exact => "not strict-serializable",
+            _ => return None,
+        };
+        let summary = std::mem::replace(&mut report.summary, format!("The transactions are {conclusion}."));
+        report
+            .explanation
+            .insert(0, format!("Values repeat, so the history was checked for linearizability. {summary}"));
+        Some(Report { checker: self.name().into(), ..report })
+    }
+}
+
+/// Whether the `multi-register` model reads an operation as this one does. It has no commit timestamps, and takes
+/// `[:read k nil]` for a read with an unknown result.
+fn is_linearizable_input(operation: &Operation) -> bool {
+    let steps = operation.result.as_ref().unwrap_or(&operation.op.value).as_sequence().unwrap_or_default();
+    let is_ambiguous = |step: &Value| matches!(step.as_sequence(), Some([Value::Keyword(verb) | Value::Text(verb), _, Value::Nil]) if verb == "read");
+    operation.committed.is_none() && !(operation.outcome == Outcome::Ok && steps.iter().any(is_ambiguous))
+}
+
+fn unfit(name: &str, run: &Run<'_>, error: &Unfit) -> Report {
+    Report::unfit(name, &run.operations[error.operation].invoked.place(), &error.why)
+}
+
+/// Checks the transactions that were read from `run`.
+fn check(
+    name: &str,
+    read: Read<'_>,
+    run: &Run<'_>,
+    request: Levels,
+    settings: &Settings,
+    deadline: Deadline,
+) -> Report {
+    let skipped = read.skipped().first().map(|first| {
+        let (count, first) = (text::count(read.skipped().len(), "operation"), &run.operations[*first]);
+        format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.place())
+    });
+    let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);
+    let mut report = report::check(name, read, &operation, request, settings, deadline);
+    report.explanation.extend(skipped);
+    report
+}
+
+/// The operation that a transaction is.
+type Told<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
+
+/// Judges a long history that was read as numbers by the model of a name, if it is one of these, and gives the
+/// operations of the report's core.
+pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
+    let Numbers::Transactions(history) = &plain.history else { return None };
+    let appends = plain.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));
+    let kind = if appends { Kind::ListAppend } else { Kind::Register };
+    let judge = Transactions { kind, level: None };
+    if judge.name() != name || settings.initial != Initial::Usual {
+        return None;
+    }
+    let deadline = Deadline::after(settings.budget.time);
+    let read = read_numbers(history, kind).ok()?;
+    let operation = |transaction: u32| Cow::Owned(history.operation(transaction as usize));
+    let report = report::check(name, read, &operation, judge.request(settings), settings, deadline);
+    let told = report.core.iter().map(|at| history.operation(*at)).collect();
+    Some((report, told))
+}

@@ -1,0 +1,196 @@
+//! Decides a request for isolation, confirms the result, and renders it as a [`Report`].
+
+use duress_checker_api::isolation::{Level, Levels};
+use duress_checker_api::operation::lines;
+use duress_checker_api::{Class, Deadline, Drawing, Limit, Report, Settings, Table, text};
+use duress_core::history::Operation;
+
+use super::{Told, anomalies};
+use crate::decide::{Decision, Effort, Undecided, Verdict, decide};
+use crate::explain::Story;
+use crate::read::Read;
+use crate::verify::{Refuted, in_time, replay, verify_within};
+
+/// How many anomalies are explained in full. The others get one line each.
+const MAX_EXPLAINED: usize = 8;
+
+/// Checks a history that was read. `operation` is only called for the transactions of counterexamples.
+pub(super) fn check(
+    name: &str,
+    mut read: Read<'_>,
+    operation: &Told<'_>,
+    request: Levels,
+    settings: &Settings,
+    deadline: Deadline,
+) -> Report {
+    let has_reads = read.history.shows_something();
+    let decision =
+        decide(&mut read, request, Effort::new(deadline.at(), settings.budget.memory_bytes, settings.certify));
+    let found = &decision.report;
+    if found.committed == 0 {
+        return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
+    }
+    let mut report = match decision.verdict {
+        Verdict::Valid if !has_reads => Report::silent(name),
+        _ => summarize(name, &decision),
+    };
+    if settings.certify && !matches!(decision.verdict, Verdict::Unknown(_)) {
+        match confirm(&read, &decision, request, deadline) {
+            Ok(true) => {}
+            Ok(false) => report = unconfirmed(report, deadline),
+            Err(refuted) => {
+                let mut report = Report::unknown(name, Class::Infrastructure, "The verifier refutes what was found.");
+                report.explanation.push(refuted);
+                return report;
+            }
+        }
+    }
+    report.explanation.extend(decision.notes.iter().cloned());
+    let names = |levels: Vec<Level>| text::list(&levels.iter().map(|level| level.name()).collect::<Vec<_>>(), 9);
+    if !found.violated.is_empty() {
+        let held = if found.holds.is_empty() { "none".to_string() } else { names(found.holds.strongest()) };
+        let violated = names(found.violated.weakest());
+        report.explanation.push(format!("Strongest that holds: {held}. Weakest that is violated: {violated}."));
+    }
+    report.tables.push(table(found));
+    explain(operation, &read, &decision, &mut report);
+    report.cover_operations(found.committed);
+    report.figure("transactions", found.committed as f64);
+    report.figure("micro_operations", read.history.micro_operations() as f64);
+    for anomaly in &found.anomalies {
+        report.figure(format!("anomalies_{}", anomaly.name().to_lowercase().replace('-', "_")), anomaly.count as f64);
+    }
+    report
+}
+
+/// A report with the verdict and its summary.
+fn summarize(name: &str, decision: &Decision) -> Report {
+    let committed = text::count(decision.report.committed, "transaction");
+    let are = if decision.report.committed == 1 { "is" } else { "are" };
+    let subjects = match &decision.subjects[..] {
+        [] => "free of prohibited anomalies".to_string(),
+        subjects => text::list(subjects, 9),
+    };
+    let reason = match decision.verdict {
+        Verdict::Valid => return Report::valid(name, format!("{committed} {are} {subjects}.")),
+        Verdict::Invalid => {
+            let worst = decision.violations.first().map(|at| &decision.report.anomalies[*at]);
+            let shown =
+                worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.about(), worst.name()));
+            return Report::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
+        }
+        Verdict::Unknown(reason) => reason,
+    };
+    let why = match reason {
+        Undecided::Time if decision.ambiguous => {
+            "values repeat, and the search for each read's writer reached the time budget (--budget-time)".into()
+        }
+        Undecided::Time => "the check reached the time budget (--budget-time)".into(),
+        Undecided::Memory => "the search for an order of the writes reached the memory budget (--budget-memory)".into(),
+        Undecided::NoTimes => "the history has no real-time order".into(),
+        Undecided::StrongerViolated(level) => {
+            format!("that is only decided through {level}, which is stronger and is violated")
+        }
+        _ => "an anomaly that is not prohibited may hide one that is".to_string(),
+    };
+    let summary = format!("It is not known whether {committed} {are} {subjects}: {why}.");
+    let mut report = Report::unknown(name, Class::Inconclusive, summary);
+    match reason {
+        Undecided::Time => report.give_up(Limit::Time),
+        Undecided::Memory => report.give_up(Limit::Memory),
+        _ => {}
+    }
+    report
+}
+
+/// Replaces a verdict that the verifier could neither confirm nor refute.
+fn unconfirmed(report: Report, deadline: Deadline) -> Report {
+    let limit = if deadline.passed() {
+        "it reached the time budget (--budget-time)"
+    } else {
+        "the counterexample is too large"
+    };
+    let summary = format!("The verifier could not confirm the result: {limit}.");
+    let mut unknown = Report::unknown(&report.checker, Class::Inconclusive, summary);
+    unknown.explanation.push(format!("Without --certify: {}", report.summary));
+    if deadline.passed() {
+        unknown.give_up(Limit::Time);
+    }
+    unknown
+}
+
+/// Has the independent verifier examine a decision. `Ok(false)` if it gave up on something that the verdict rests on.
+fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Deadline) -> Result<bool, String> {
+    let (history, found) = (&read.history, &decision.report);
+    let refuted = |subject: String| move |refuted: Refuted| format!("{subject}: {}", refuted.0);
+    for level in request.iter().filter(|level| found.holds.has(*level)) {
+        if !history.verify_level(level, deadline.at()).map_err(refuted(level.to_string()))? && deadline.passed() {
+            return Ok(false);
+        }
+    }
+    if let Some(order) = &found.order {
+        replay(history, order).map_err(refuted("the serial order".into()))?;
+        if found.holds.has(Level::StrictSerializable) {
+            in_time(history, order).map_err(refuted("the serial order".into()))?;
+        }
+    }
+    let mut is_confirmed = decision.violations.is_empty();
+    for (at, anomaly) in found.anomalies.iter().enumerate() {
+        let holds = verify_within(history, anomaly, deadline.at()).map_err(refuted(anomaly.name()))?;
+        is_confirmed |= holds && decision.violations.contains(&at);
+    }
+    Ok(is_confirmed)
+}
+
+/// Explains and tabulates the anomalies, beginning with those that violate the request.
+fn explain(operation: &Told<'_>, read: &Read<'_>, decision: &Decision, report: &mut Report) {
+    let place = |transaction: u32| lines(&operation(transaction));
+    let words = |transaction: u32| written(&operation(transaction));
+    let story = Story::new(read, &place, &words);
+    let others = (0..decision.report.anomalies.len()).filter(|at| !decision.violations.contains(at));
+    let mut rows = Vec::new();
+    for (number, at) in decision.violations.iter().copied().chain(others).enumerate() {
+        let (anomaly, is_violation) = (&decision.report.anomalies[at], number < decision.violations.len());
+        let told = story.tell(anomaly);
+        let invoked = told.transactions.iter().map(|transaction| operation(*transaction).invoked.line.to_string());
+        rows.push(anomalies::row(anomaly, is_violation, invoked));
+        if number >= MAX_EXPLAINED {
+            report.explanation.push(told.headline);
+            continue;
+        }
+        report.explanation.push(format!("{}; violates {}", told.headline, anomaly.level()));
+        report.explanation.extend(told.lines.into_iter().map(|line| format!("  {line}")));
+        if number == 0 && is_violation {
+            report.drawing = story.draw(anomaly).map(|(nodes, edges)| Drawing { nodes, edges });
+            report.core = told.transactions.iter().map(|transaction| *transaction as usize).collect();
+        }
+    }
+    report.tables.extend(anomalies::table(rows));
+}
+
+/// A transaction's process and micro-operations, from its completion if it has a result.
+fn written(operation: &Operation) -> String {
+    const LONGEST: usize = 100;
+    let text = operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
+    let who = format!("process {}", operation.process.0);
+    match text.char_indices().nth(LONGEST) {
+        Some((end, _)) => format!("{who}, {}…", &text[..end]),
+        None => format!("{who}, {text}"),
+    }
+}
+
+fn table(found: &crate::Report) -> Table {
+    let row = |level: Level| {
+        let word = match (found.holds.has(level), found.violated.has(level)) {
+            (true, _) => "holds",
+            (_, true) => "violated",
+            _ => "not known",
+        };
+        vec![level.name().to_string(), word.to_string(), level.about().to_string()]
+    };
+    Table {
+        title: "Isolation levels".into(),
+        columns: ["level", "", "what it promises"].map(String::from).to_vec(),
+        rows: Level::ALL.into_iter().map(row).collect(),
+    }
+}

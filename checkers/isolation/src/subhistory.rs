@@ -1,0 +1,98 @@
+//! Parts of histories: some transactions alone, and what they read of each other. If these can't be put in
+//! order, neither can the whole.
+
+use std::time::{Duration, Instant};
+
+use duress_checker_api::isolation::Order;
+
+use crate::facts::Facts;
+use crate::history::{Builder, History, NONE, What};
+use crate::limits::Bounds;
+use crate::orders::{Answer, Rule, decide};
+
+/// The verdict is known before its counterexample is minimized, which gets this long or half of the time left.
+const MAX_SHRINK_TIME: Duration = Duration::from_secs(10);
+
+/// Some transactions of a history, in ascending order. What they read of others is left out.
+fn part(history: &History, transactions: &[u32]) -> Option<History> {
+    let mut builder = Builder::new(history.kind, history.timed);
+    let mut keys = vec![NONE; history.keys as usize];
+    let mut versions = vec![NONE; history.writer.len()];
+    let inside = |version: u32| transactions.binary_search(&history.writer[version as usize]).is_ok();
+    for transaction in transactions {
+        for step in history.steps(*transaction) {
+            let key = &mut keys[step.key as usize];
+            if *key == NONE {
+                *key = builder.key();
+            }
+            let key = *key;
+            let mut number = |builder: &mut Builder, version: u32| {
+                let number = &mut versions[version as usize];
+                if *number == NONE {
+                    *number = builder.version(key);
+                }
+                *number
+            };
+            match step.what {
+                What::Write(version) => {
+                    let version = number(&mut builder, version);
+                    builder.step(key, What::Write(version));
+                }
+                What::Read(NONE) => builder.step(key, What::Read(NONE)),
+                What::Read(version) if inside(version) => {
+                    let version = number(&mut builder, version);
+                    builder.step(key, What::Read(version));
+                }
+                What::List { from, length } => {
+                    let list = history.list(from, length);
+                    if list.last().is_some_and(|last| !inside(*last)) {
+                        continue;
+                    }
+                    let known: Vec<u32> = list.iter().copied().filter(|version| inside(*version)).collect();
+                    let known: Vec<u32> = known.into_iter().map(|version| number(&mut builder, version)).collect();
+                    builder.list(key, &known);
+                }
+                What::Read(_) | What::Unseen => {}
+            }
+        }
+        builder.end(history.transactions[*transaction as usize]);
+    }
+    let mut part = builder.finish().ok()?;
+    part.key_order = history.key_order;
+    Some(part)
+}
+
+/// As few transactions as were found in time that can't be put in order: some of these, or, if there are
+/// none, of all.
+pub(crate) fn smallest(history: &History, among: Vec<u32>, rule: Rule, order: Order, bounds: Bounds) -> Vec<u32> {
+    let left = bounds.until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()));
+    let bounds = bounds.within(MAX_SHRINK_TIME.min(left / 2));
+    let fails = |transactions: &[u32]| {
+        let Some(part) = part(history, transactions) else { return false };
+        let facts = Facts::new(&part);
+        matches!(decide(&facts, rule, order, bounds), Answer::Fails(_))
+    };
+    let all = || (0..history.len() as u32).collect::<Vec<u32>>();
+    let mut core = if among.is_empty() || bounds.passed() || !fails(&among) { all() } else { among };
+    let mut size = core.len().div_ceil(2).max(1);
+    loop {
+        let mut from = 0;
+        let before = core.len();
+        while from < core.len() && core.len() > 1 {
+            if bounds.passed() {
+                return core;
+            }
+            let to = (from + size).min(core.len());
+            let rest: Vec<u32> = core[..from].iter().chain(&core[to..]).copied().collect();
+            if !rest.is_empty() && fails(&rest) {
+                core = rest;
+            } else {
+                from = to;
+            }
+        }
+        if size == 1 && core.len() == before {
+            return core;
+        }
+        size = (size / 2).max(1);
+    }
+}

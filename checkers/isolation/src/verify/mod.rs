@@ -1,0 +1,570 @@
+//! Confirms what the engine says by looking at the transactions again: steps only, no order of versions, no
+//! graph. Simple on purpose; nothing here is shared with what it confirms.
+
+mod views;
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use duress_checker_api::isolation::{Order, Phenomenon};
+
+use crate::anomaly::{Anomaly, Because, Evidence, Link};
+use crate::history::{End, History, Kind, NONE, Step, What};
+
+/// Why something that was said is not shown by the transactions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refuted(pub String);
+
+type Shown = Result<(), Refuted>;
+
+fn require(shown: bool, what: impl FnOnce() -> String) -> Shown {
+    if shown { Ok(()) } else { Err(Refuted(what())) }
+}
+
+/// The versions that a step returned, if it is a read with a known result.
+fn returned<'h>(history: &'h History, step: &'h Step) -> Option<&'h [u32]> {
+    match &step.what {
+        What::Read(NONE) => Some(&[]),
+        What::Read(version) => Some(std::slice::from_ref(version)),
+        What::List { from, length } => Some(history.list(*from, *length)),
+        What::Write(_) | What::Unseen => None,
+    }
+}
+
+/// The writer of every version that some steps returned; [`NONE`] for a version without one.
+fn writers<'h>(history: &'h History, steps: &'h [Step]) -> impl Iterator<Item = u32> {
+    steps.iter().filter_map(|step| returned(history, step)).flatten().map(|version| history.writer[*version as usize])
+}
+
+/// Confirms that transactions show an anomaly. O(n) for what transactions of unknown outcome take part in,
+/// else in the steps of those that are named.
+pub fn verify(history: &History, anomaly: &Anomaly) -> Shown {
+    let confirmed = verify_within(history, anomaly, None)?;
+    require(confirmed, || "the counterexample has too many transactions to confirm".into())
+}
+
+/// The most transactions whose version orders are enumerated.
+const MAX_PERMUTED: usize = 8;
+
+/// The most transactions whose schedules are searched. It bounds the depth of the recursion.
+const MAX_SCHEDULED: usize = 500;
+
+fn passed(until: Option<Instant>) -> bool {
+    until.is_some_and(|until| Instant::now() >= until)
+}
+
+/// [`verify`] with a deadline. `Ok(false)` if the deadline passed or the counterexample is too large to confirm.
+pub fn verify_within(history: &History, anomaly: &Anomaly, until: Option<Instant>) -> Result<bool, Refuted> {
+    let checker = Checker { history, until };
+    match &anomaly.evidence {
+        Evidence::Cycle(links) => checker.cycle(anomaly, links)?,
+        Evidence::Read { reader, version } => checker.read(anomaly.phenomenon, *reader, *version)?,
+        Evidence::Pair { first, second, key } => checker.pair(anomaly.phenomenon, *first, *second, *key)?,
+        Evidence::Together(transactions) if anomaly.phenomenon == Phenomenon::NoVersionOrder => {
+            if transactions.len() > MAX_PERMUTED {
+                return Ok(false);
+            }
+            let mut order = transactions.clone();
+            require(!checker.some_order(&mut order, 0, anomaly.order), || "there is an order after all".into())?;
+        }
+        Evidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
+        Evidence::Together(transactions) => {
+            let snapshots = anomaly.phenomenon == Phenomenon::NoSnapshots;
+            let mut stage = Stage { until, ..Stage::new(history, transactions, snapshots, anomaly.order) };
+            require(!stage.runs(0), || "there is an order after all".into())?;
+            return Ok(stage.effort > 0);
+        }
+    }
+    Ok(!passed(until))
+}
+
+/// Tries every order of some transactions; what they read of others doesn't count.
+struct Stage<'h> {
+    history: &'h History,
+    transactions: &'h [u32],
+    snapshots: bool,
+    order: Order,
+    /// How far each is: not begun, begun, committed.
+    done: Vec<u8>,
+    /// Who wrote each key last, one after the other.
+    writers: HashMap<u32, Vec<u32>>,
+    /// How many more steps are tried.
+    effort: u32,
+    until: Option<Instant>,
+}
+
+impl<'h> Stage<'h> {
+    fn new(history: &'h History, transactions: &'h [u32], snapshots: bool, order: Order) -> Stage<'h> {
+        let done = vec![0; transactions.len()];
+        Stage {
+            history,
+            transactions,
+            snapshots,
+            order,
+            done,
+            writers: HashMap::new(),
+            effort: 20_000_000,
+            until: None,
+        }
+    }
+
+    /// Whether those that are left can run.
+    fn runs(&mut self, committed: usize) -> bool {
+        self.effort = if passed(self.until) { 0 } else { self.effort.saturating_sub(1) };
+        if committed == self.transactions.len() || self.effort == 0 {
+            return committed == self.transactions.len();
+        }
+        for at in 0..self.transactions.len() {
+            if self.effort == 0 {
+                break;
+            }
+            let begins = self.done[at] == 0;
+            let commits = self.done[at] == 1 || (begins && !self.snapshots);
+            if self.done[at] == 2 || (begins && !self.may_begin(at)) {
+                continue;
+            }
+            let before = self.done[at];
+            self.done[at] = if commits { 2 } else { 1 };
+            let keys = if commits { self.writes(at) } else { Vec::new() };
+            for key in &keys {
+                self.writers.entry(*key).or_default().push(self.transactions[at]);
+            }
+            let runs = self.runs(committed + usize::from(commits));
+            for key in &keys {
+                self.writers.entry(*key).or_default().pop();
+            }
+            self.done[at] = before;
+            if runs {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Whether a list, without what others appended, is what was appended so far.
+    fn shows(&self, key: u32, list: &[u32]) -> bool {
+        let writer = |version: &u32| self.history.writer[*version as usize];
+        if list.last().is_some_and(|last| !self.transactions.contains(&writer(last))) {
+            return true;
+        }
+        let known: Vec<u32> = list.iter().map(writer).filter(|writer| self.transactions.contains(writer)).collect();
+        let mut known = known;
+        known.dedup();
+        known == self.writers.get(&key).cloned().unwrap_or_default()
+    }
+
+    fn writes(&self, at: usize) -> Vec<u32> {
+        let steps = self.history.steps(self.transactions[at]).iter();
+        let mut keys: Vec<u32> =
+            steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    fn may_begin(&self, at: usize) -> bool {
+        let transaction = self.transactions[at];
+        let circumstances = self.history.transactions[transaction as usize];
+        let must_wait = |other: usize| {
+            let earlier = self.transactions[other];
+            let before = match self.order {
+                Order::Free => false,
+                Order::Session => {
+                    let other = self.history.transactions[earlier as usize];
+                    earlier < transaction && other.session == circumstances.session && other.end == End::Committed
+                }
+                Order::RealTime => self.history.precedes(earlier, transaction),
+            };
+            // Of two that write one key, one begins after the other's commit.
+            let own = self.writes(at);
+            let conflicts = self.done[other] == 1 && self.writes(other).iter().any(|key| own.contains(key));
+            self.done[other] != 2 && (before || conflicts)
+        };
+        if (0..self.transactions.len()).any(|other| other != at && must_wait(other)) {
+            return false;
+        }
+        let mut written: Vec<u32> = Vec::new();
+        self.history.steps(transaction).iter().all(|step| {
+            let version = match step.what {
+                What::Write(_) => {
+                    written.push(step.key);
+                    return true;
+                }
+                What::Unseen => return true,
+                What::Read(version) => version,
+                What::List { from, length } => {
+                    // What it has appended itself stands behind what was there before.
+                    let own = |version: &&u32| self.history.writer[**version as usize] == transaction;
+                    let list = self.history.list(from, length);
+                    let own = list.iter().rev().take_while(own).count();
+                    return self.shows(step.key, &list[..list.len() - own]);
+                }
+            };
+            let last = self.writers.get(&step.key).and_then(|writers| writers.last()).copied();
+            match self.history.writer.get(version as usize) {
+                _ if written.contains(&step.key) => true,
+                None => last.is_none(),
+                Some(writer) => !self.transactions.contains(writer) || last == Some(*writer),
+            }
+        })
+    }
+}
+
+/// Confirms that transactions, run one after the other in an order, read what they did. O(micro-operations
+/// + elements).
+pub fn replay(history: &History, order: &[u32]) -> Shown {
+    let mut lists: HashMap<u32, Vec<u32>> = HashMap::new();
+    let mut done = vec![false; history.len()];
+    for transaction in order.iter().copied() {
+        require(!std::mem::replace(&mut done[transaction as usize], true), || format!("{transaction} runs twice"))?;
+        for step in history.steps(transaction) {
+            let state = lists.entry(step.key).or_default();
+            let fits = match step.what {
+                What::Write(version) => {
+                    state.push(version);
+                    true
+                }
+                What::Read(version) => state.last().copied().unwrap_or(NONE) == version,
+                What::List { from, length } => state[..] == *history.list(from, length),
+                What::Unseen => true,
+            };
+            require(fits, || format!("transaction {transaction} would have read something else of key {}", step.key))?;
+        }
+    }
+    let missing = (0..history.len()).find(|at| !done[*at] && history.transactions[*at].end == End::Committed);
+    require(missing.is_none(), || format!("{missing:?} was committed and is not in the order"))
+}
+
+/// Confirms that an order doesn't contradict real time. O(n).
+pub fn in_time(history: &History, order: &[u32]) -> Shown {
+    // The earliest end of what comes later.
+    let mut earliest = NONE;
+    for transaction in order.iter().rev() {
+        let circumstances = history.transactions[*transaction as usize];
+        require(circumstances.invoked < earliest || earliest == NONE, || format!("{transaction} comes too early"))?;
+        earliest = earliest.min(circumstances.completed);
+    }
+    Ok(())
+}
+
+struct Checker<'h> {
+    history: &'h History,
+    until: Option<Instant>,
+}
+
+impl Checker<'_> {
+    /// Whether some order of the writes leaves nobody without anything of those whom he depends on.
+    fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order) -> bool {
+        if from == order.len() {
+            return !passed(self.until) && self.nothing_missed(order, sessions);
+        }
+        (from..order.len()).any(|at| {
+            order.swap(from, at);
+            let found = self.some_order(order, from + 1, sessions);
+            order.swap(from, at);
+            found
+        })
+    }
+
+    fn nothing_missed(&self, order: &[u32], sessions: Order) -> bool {
+        let keys = |transaction: u32| {
+            let steps = self.history.steps(transaction).iter();
+            steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect::<Vec<u32>>()
+        };
+        // What each read before it wrote the key: key and writer.
+        let reads = |transaction: u32| {
+            let mut written = Vec::new();
+            let mut reads: Vec<(u32, u32)> = Vec::new();
+            for step in self.history.steps(transaction) {
+                let version = match step.what {
+                    What::Write(_) => {
+                        written.push(step.key);
+                        continue;
+                    }
+                    What::Unseen => continue,
+                    What::Read(version) => version,
+                    What::List { from, length } => self.history.list(from, length).last().copied().unwrap_or(NONE),
+                };
+                let writer = self.history.writer.get(version as usize).copied().unwrap_or(NONE);
+                if !written.contains(&step.key) && (writer == NONE || order.contains(&writer)) {
+                    reads.push((step.key, writer));
+                }
+            }
+            reads
+        };
+        let count = order.len();
+        let mut depends = vec![vec![false; count]; count];
+        for (a, earlier) in order.iter().enumerate() {
+            for (b, later) in order.iter().enumerate().filter(|(b, _)| *b != a) {
+                let read = reads(*later).iter().any(|(_, writer)| writer == earlier);
+                let written = a < b && keys(*earlier).iter().any(|key| keys(*later).contains(key));
+                depends[a][b] = read || written || (sessions == Order::Session && self.follows(*earlier, *later));
+            }
+        }
+        for middle in 0..count {
+            for a in 0..count {
+                for b in 0..count {
+                    depends[a][b] |= depends[a][middle] && depends[middle][b];
+                }
+            }
+        }
+        // Lists tell who appended in which order.
+        let lists = order.iter().flat_map(|reader| self.history.steps(*reader)).all(|step| {
+            let What::List { from, length } = step.what else { return true };
+            let writer = |version: &u32| self.history.writer[*version as usize];
+            let list = self.history.list(from, length);
+            if list.last().is_some_and(|last| !order.contains(&writer(last))) {
+                return true;
+            }
+            let mut seen: Vec<u32> = list.iter().map(writer).filter(|writer| order.contains(writer)).collect();
+            seen.dedup();
+            let all: Vec<u32> = order.iter().copied().filter(|writer| keys(*writer).contains(&step.key)).collect();
+            all.starts_with(&seen)
+        });
+        let place = |writer: u32| order.iter().position(|other| *other == writer);
+        lists
+            && (0..count).all(|at| {
+                !depends[at][at]
+                    && reads(order[at]).iter().all(|(key, writer)| {
+                        (0..count).all(|other| {
+                            !depends[other][at] || !keys(order[other]).contains(key) || Some(other) <= place(*writer)
+                        })
+                    })
+            })
+    }
+
+    fn wrote(&self, transaction: u32, version: u32) -> bool {
+        self.history.steps(transaction).iter().any(|step| step.what == What::Write(version))
+    }
+
+    /// What a transaction's read steps of a key found.
+    fn lists(&self, transaction: u32, key: u32) -> impl Iterator<Item = Vec<u32>> + '_ {
+        let steps = self.history.steps(transaction).iter().filter(move |step| step.key == key);
+        steps.filter_map(|step| match step.what {
+            What::Read(NONE) => Some(Vec::new()),
+            What::Read(version) => Some(vec![version]),
+            What::List { from, length } => Some(self.history.list(from, length).to_vec()),
+            What::Write(_) | What::Unseen => None,
+        })
+    }
+
+    fn found(&self, transaction: u32, version: u32) -> bool {
+        let key = self.history.key_of[version as usize];
+        self.lists(transaction, key).any(|list| list.last() == Some(&version))
+    }
+
+    fn shows(&self, reader: u32, version: u32) -> bool {
+        let key = self.history.key_of[version as usize];
+        self.is_committed(reader) && self.lists(reader, key).any(|list| list.contains(&version))
+    }
+
+    fn is_committed(&self, transaction: u32) -> bool {
+        self.history.transactions[transaction as usize].end == End::Committed
+    }
+
+    /// Whether a transaction was committed, as far as anybody saw.
+    fn took_effect(&self, transaction: u32) -> bool {
+        let written = self.history.steps(transaction).iter().filter_map(|step| match step.what {
+            What::Write(version) => Some(version),
+            _ => None,
+        });
+        match self.history.transactions[transaction as usize].end {
+            End::Committed => true,
+            End::Aborted => false,
+            End::Unknown => {
+                let written: Vec<u32> = written.collect();
+                (0..self.history.len() as u32).any(|reader| written.iter().any(|version| self.shows(reader, *version)))
+            }
+        }
+    }
+
+    fn cycle(&self, anomaly: &Anomaly, links: &[Link]) -> Shown {
+        require(!links.is_empty(), || "the cycle is empty".into())?;
+        for (at, link) in links.iter().enumerate() {
+            if passed(self.until) {
+                return Ok(());
+            }
+            let next = links[(at + 1) % links.len()];
+            require(link.to == next.from, || format!("{link:?} doesn't lead to {next:?}"))?;
+            require(self.took_effect(link.from), || format!("{} was not committed", link.from))?;
+            self.link(anomaly, link)?;
+        }
+        let count = |which: fn(&Because) -> bool| links.iter().filter(|link| which(&link.because)).count();
+        let missed = count(|because| matches!(because, Because::Missed { .. }));
+        let reads = count(|because| matches!(because, Because::Read { .. }));
+        let is_missed = |at: usize| matches!(links[at % links.len()].because, Because::Missed { .. });
+        let in_a_row = (0..links.len()).any(|at| is_missed(at) && is_missed(at + 1));
+        let fits = match anomaly.phenomenon {
+            Phenomenon::G0 => missed + reads == 0,
+            Phenomenon::G1c => missed == 0,
+            Phenomenon::GSingle => missed == 1,
+            Phenomenon::GNonadjacent => !in_a_row,
+            Phenomenon::NonMonotonicView | Phenomenon::FracturedRead | Phenomenon::CausalityViolation => {
+                links.iter().all(|link| match link.because {
+                    Because::Missed { seen, missed } => {
+                        self.read_despite(anomaly, link.from, link.to, self.history.key_of[missed as usize], seen)
+                    }
+                    _ => true,
+                })
+            }
+            _ => true,
+        };
+        require(fits, || format!("the cycle is no {}", anomaly.name()))?;
+        let timed = count(|because| *because == Because::RealTime) > 0;
+        let session = count(|because| *because == Because::Session) > 0;
+        let fits = match anomaly.order {
+            Order::Free => !timed && !session,
+            Order::Session => !timed,
+            Order::RealTime => true,
+        };
+        require(fits, || format!("the cycle needs more than {:?}", anomaly.order))
+    }
+
+    fn link(&self, anomaly: &Anomaly, link: &Link) -> Shown {
+        let Link { from, to, because } = *link;
+        let key = |version: u32| self.history.key_of[version as usize];
+        let shown = match because {
+            Because::Read { version } => self.wrote(from, version) && self.shows(to, version),
+            Because::Missed { seen, missed } => {
+                let fits = |list: &Vec<u32>| list.last().copied().unwrap_or(NONE) == seen && !list.contains(&missed);
+                // What a register held doesn't tell what came later.
+                let later = self.history.kind == Kind::ListAppend
+                    || self
+                        .history
+                        .writer
+                        .get(seen as usize)
+                        .is_none_or(|seen| self.history.committed_before(*seen, to));
+                later && self.wrote(to, missed) && self.lists(from, key(missed)).any(|list| fits(&list))
+            }
+            Because::Overwrote { earlier, later, seen_by } => {
+                let place = |list: &Vec<u32>, version: u32| list.iter().position(|other| *other == version);
+                let fits = |list: &Vec<u32>| {
+                    place(list, earlier).is_some_and(|first| place(list, later).is_none_or(|second| first < second))
+                };
+                self.wrote(from, earlier)
+                    && self.wrote(to, later)
+                    && key(earlier) == key(later)
+                    && match seen_by {
+                        NONE => self.history.committed_before(from, to),
+                        reader if self.history.kind == Kind::Register => {
+                            let mut rest =
+                                self.history.steps(to).iter().skip_while(|step| step.what != What::Read(earlier));
+                            reader == to && rest.any(|step| step.what == What::Write(later))
+                        }
+                        reader => self.is_committed(reader) && self.lists(reader, key(earlier)).any(|list| fits(&list)),
+                    }
+            }
+            Because::Session => self.follows(from, to),
+            Because::RealTime => self.history.precedes(from, to),
+            Because::Forced { by, version } => {
+                let writes_key = self
+                    .history
+                    .steps(from)
+                    .iter()
+                    .any(|step| step.key == key(version) && matches!(step.what, What::Write(_)));
+                writes_key && self.wrote(to, version) && self.read_despite(anomaly, by, from, key(version), version)
+            }
+        };
+        require(shown, || format!("{link:?} is not shown"))
+    }
+
+    fn follows(&self, earlier: u32, later: u32) -> bool {
+        let session = |transaction: u32| self.history.transactions[transaction as usize].session;
+        earlier < later && session(earlier) == session(later) && self.is_committed(earlier)
+    }
+
+    /// Whether `reader` found `version` at `key` in a read to which the anomaly's level makes `writer` visible.
+    fn read_despite(&self, anomaly: &Anomaly, reader: u32, writer: u32, key: u32, version: u32) -> bool {
+        let steps = self.history.steps(reader);
+        let is_the_read = |step: &Step| {
+            step.key == key && returned(self.history, step).is_some_and(|all| *all.last().unwrap_or(&NONE) == version)
+        };
+        let Some(at) = steps.iter().rposition(is_the_read) else { return false };
+        let observes = |steps: &[Step]| writers(self.history, steps).any(|other| other == writer);
+        match anomaly.phenomenon {
+            Phenomenon::NonMonotonicView => observes(&steps[..=at]),
+            Phenomenon::FracturedRead => {
+                observes(steps) || (anomaly.order == Order::Session && self.follows(writer, reader))
+            }
+            _ => self.causally_precedes(writer, reader),
+        }
+    }
+
+    /// Whether a chain of observations and session steps leads from `earlier` to `later`.
+    fn causally_precedes(&self, earlier: u32, later: u32) -> bool {
+        let mut previous = vec![NONE; self.history.len()];
+        let mut last = vec![NONE; self.history.sessions as usize];
+        for (at, transaction) in self.history.transactions.iter().enumerate() {
+            previous[at] = last[transaction.session as usize];
+            if transaction.end == End::Committed {
+                last[transaction.session as usize] = at as u32;
+            }
+        }
+        let mut reached = vec![false; self.history.len()];
+        let mut next = vec![later];
+        while let Some(at) = next.pop() {
+            let sources = writers(self.history, self.history.steps(at)).chain([previous[at as usize]]);
+            next.extend(
+                sources.filter(|source| *source != NONE && !std::mem::replace(&mut reached[*source as usize], true)),
+            );
+        }
+        reached[earlier as usize]
+    }
+
+    fn read(&self, phenomenon: Phenomenon, reader: u32, version: u32) -> Shown {
+        let writer = self.history.writer[version as usize];
+        let key = self.history.key_of[version as usize];
+        let shown = match phenomenon {
+            Phenomenon::GarbageRead => writer == NONE,
+            Phenomenon::G1a => self.history.transactions[writer as usize].end == End::Aborted,
+            Phenomenon::G1b => {
+                let steps = self.history.steps(writer).iter();
+                let mut later = steps.skip_while(|step| step.what != What::Write(version)).skip(1);
+                writer != reader
+                    && self.found(reader, version)
+                    && later.any(|step| step.key == key && matches!(step.what, What::Write(_)))
+            }
+            Phenomenon::DuplicateElements => {
+                self.lists(reader, key).any(|list| list.iter().filter(|other| **other == version).count() > 1)
+            }
+            _ => false,
+        };
+        require(shown && self.shows(reader, version), || {
+            format!("transaction {reader}'s read of {version} is no {}", phenomenon.name())
+        })
+    }
+
+    fn pair(&self, phenomenon: Phenomenon, first: u32, second: u32, key: u32) -> Shown {
+        let own = |transaction: u32| {
+            let steps = self.history.steps(transaction).iter().filter(move |step| step.key == key);
+            steps.copied().collect::<Vec<_>>()
+        };
+        let writes = |transaction: u32| own(transaction).iter().any(|step| matches!(step.what, What::Write(_)));
+        let shown = match phenomenon {
+            Phenomenon::IncompatibleOrder => self.lists(first, key).any(|one| {
+                let appended: Vec<u32> = own(second)
+                    .iter()
+                    .filter_map(|step| match step.what {
+                        What::Write(version) => Some(version),
+                        _ => None,
+                    })
+                    .collect();
+                let seen: Vec<u32> = one.iter().copied().filter(|version| appended.contains(version)).collect();
+                !appended.starts_with(&seen)
+                    || self.lists(second, key).any(|other| one.iter().zip(&other).any(|(one, other)| one != other))
+            }),
+            Phenomenon::Internal | Phenomenon::NonRepeatableRead => {
+                first == second && self.is_committed(first) && own(first).len() > 1
+            }
+            Phenomenon::DirtyUpdate => {
+                self.history.transactions[first as usize].end != End::Committed && writes(first) && writes(second)
+            }
+            Phenomenon::LostUpdate => {
+                let reads = self.lists(second, key).next().is_some();
+                first != second && reads && writes(first) && writes(second)
+            }
+            _ => false,
+        };
+        require(shown, || format!("{first} and {second} show no {} of key {key}", phenomenon.name()))
+    }
+}

@@ -1,0 +1,320 @@
+//! The levels below snapshots, decided without knowing the order of versions.
+//!
+//! Each of them says when somebody who saw a transaction may not read a version that is older than that
+//! transaction's. That forces an order upon pairs of transactions, and the level holds exactly if all that
+//! is forced goes together (Biswas and Enea, *On the complexity of checking transactional consistency*,
+//! OOPSLA 2019, §3). Which pairs suffice, and that finding them takes O(n^1.5) for the views, O(n ·
+//! sessions) for causality, is from Møldrup and Pavlogiannis, *AWDIT: An optimal weak database isolation
+//! tester*, PLDI 2025, §3 to §5.
+//!
+//! A register read observes one writer. A list read observes the writer of every element, including the
+//! elements in front of the reader's own appends.
+
+pub(crate) mod causal;
+pub(crate) mod deadline;
+
+use std::time::Instant;
+
+use duress_checker_api::isolation::Level;
+
+use self::deadline::Deadline;
+use crate::components::Components;
+use crate::facts::{Dependencies, Facts, Touch};
+use crate::graph::{Edges, Graph, Mask, Reversed, Why};
+use crate::history::{End, History, Kind, NONE};
+use crate::prefetch::{BLOCK, prefetch};
+
+/// A level of these, without the order that it asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum View {
+    Monotonic,
+    Atomic,
+    Causal,
+}
+
+/// `from` must come before `to`: `by` saw `from`, which wrote the key of `version`, and read that version
+/// of `to`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Forced {
+    pub(crate) from: u32,
+    pub(crate) to: u32,
+    pub(crate) by: u32,
+    pub(crate) version: u32,
+}
+
+/// What came out.
+#[derive(Clone, Debug)]
+pub(crate) enum Outcome {
+    Holds,
+    /// `reader` saw `writer`, and read a key that this one wrote as it was before any write.
+    Missed {
+        reader: u32,
+        writer: u32,
+        key: u32,
+    },
+    /// What must come before what, with at least one cycle.
+    Cyclic {
+        graph: Graph,
+        forced: Vec<Forced>,
+    },
+    /// There was no time.
+    OutOfTime,
+}
+
+/// Known edges and forced ones.
+struct All<'a, 'f, 'h> {
+    known: &'a Dependencies<'f, 'h>,
+    sessions: bool,
+    forced: &'a [Forced],
+}
+
+impl Edges for All<'_, '_, '_> {
+    fn each(&self, mut tell: impl FnMut(u32, u32, Why)) {
+        self.known.each_lasting(self.sessions, &mut tell);
+        self.forced.iter().for_each(|forced| tell(forced.from, forced.to, Why::Forced));
+    }
+}
+
+impl History {
+    /// Whether the history provably satisfies [`Level::Causal`], [`Level::CursorStability`] or a level that they
+    /// imply. Cheaper than [`check_levels`](crate::check_levels), because it explains nothing. `false` proves
+    /// nothing: it is also the answer for stronger levels and after the deadline.
+    pub fn satisfies(&self, level: Level, until: Option<Instant>) -> bool {
+        proves(&Facts::new(self), level, until)
+    }
+}
+
+/// [`History::satisfies`] for facts that are already collected.
+pub(crate) fn proves(facts: &Facts<'_>, level: Level, until: Option<Instant>) -> bool {
+    let implied = level.implied();
+    if facts.anomalies.iter().any(|anomaly| implied.has(anomaly.level())) {
+        return false;
+    }
+    let outcome = match level {
+        Level::ReadUncommitted | Level::ReadCommitted | Level::CursorStability => order(facts, false, Vec::new()),
+        Level::MonotonicAtomicView => decide(facts, View::Monotonic, false, until),
+        Level::SessionMonotonicAtomicView => decide(facts, View::Monotonic, true, until),
+        Level::ReadAtomic => decide(facts, View::Atomic, false, until),
+        Level::SessionReadAtomic => decide(facts, View::Atomic, true, until),
+        Level::Causal => decide(facts, View::Causal, true, until),
+        _ => return false,
+    };
+    matches!(outcome, Outcome::Holds)
+}
+
+/// Decides a level. `sessions`: whether each sees its own transactions in order.
+pub(crate) fn decide(facts: &Facts<'_>, view: View, sessions: bool, until: Option<Instant>) -> Outcome {
+    let mut search = Search { facts, forced: Vec::new(), deadline: Deadline::new(until) };
+    let found = match view {
+        View::Monotonic => search.views(true),
+        View::Atomic => search.views(false).and_then(|()| if sessions { search.own() } else { Ok(()) }),
+        View::Causal => search.causal(),
+    };
+    match found {
+        Ok(()) => order(facts, sessions, search.forced),
+        Err(outcome) => outcome,
+    }
+}
+
+/// Checks that one commit order can contain both the known and the forced edges.
+fn order(facts: &Facts<'_>, sessions: bool, forced: Vec<Forced>) -> Outcome {
+    let all = All { known: &Dependencies(facts), sessions, forced: &forced };
+    // Most edges are listed by their target, so the reversed graph is built sequentially.
+    let graph = Graph::new(facts.history.len(), &Reversed(&all));
+    match Components::new(&graph, EVERY, None).cycles {
+        0 => Outcome::Holds,
+        _ => Outcome::Cyclic { graph: Graph::new(facts.history.len(), &all), forced },
+    }
+}
+
+/// All edges of a graph that was built here.
+pub(crate) const EVERY: Mask = Mask::of(&[Why::Write, Why::Read, Why::Session, Why::Forced]);
+
+struct Search<'f, 'h> {
+    facts: &'f Facts<'h>,
+    forced: Vec<Forced>,
+    deadline: Deadline,
+}
+
+/// Where a transaction reads a key next.
+#[derive(Clone, Copy)]
+struct Place {
+    transaction: u32,
+    at: u32,
+}
+
+impl Search<'_, '_> {
+    /// Records that `reader` observed `writer`, which wrote version `written` of the key of `read`.
+    #[inline]
+    fn force(&mut self, writer: u32, written: u32, reader: u32, read: Touch) -> Result<(), Outcome> {
+        let facts = self.facts;
+        if read.version == NONE {
+            return Err(Outcome::Missed { reader, writer, key: read.key });
+        }
+        // A list that contains the write already orders the two transactions.
+        let position = |version: u32| facts.positions[version as usize];
+        if facts.history.kind == Kind::ListAppend && position(written) <= position(read.version) {
+            return Ok(());
+        }
+        if let Some(to) = facts.committed_writer(read.version).filter(|to| *to != writer) {
+            self.forced.push(Forced { from: writer, to, by: reader, version: read.version });
+        }
+        Ok(())
+    }
+
+    /// Lists the transactions that `reader` observed, in order, each with the index of the first external read
+    /// that must reflect it. `last_reader` marks the writers that are already listed.
+    fn sources(&mut self, reader: u32, last_reader: &mut [u32], sources: &mut Vec<(u32, u32)>) -> Result<(), Outcome> {
+        let facts = self.facts;
+        sources.clear();
+        let mut observe = |writer: u32, at: u32| {
+            if writer != NONE
+                && writer != reader
+                && std::mem::replace(&mut last_reader[writer as usize], reader) != reader
+            {
+                sources.push((writer, at));
+            }
+        };
+        match facts.history.kind {
+            Kind::Register => facts.sources_of(reader).iter().zip(0..).for_each(|(writer, at)| observe(*writer, at)),
+            Kind::ListAppend => {
+                for (at, list) in facts.observed_lists(reader) {
+                    self.deadline.spend(list.len())?;
+                    list.iter()
+                        .filter_map(|version| facts.committed_writer(*version))
+                        .for_each(|writer| observe(writer, at));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Who read of a transaction reads none of its keys as they were before: ever, or from then on.
+    fn views(&mut self, from_then_on: bool) -> Result<(), Outcome> {
+        let facts = self.facts;
+        let mut places = vec![Place { transaction: NONE, at: NONE }; facts.history.keys as usize];
+        let mut others: Vec<u32> = Vec::new();
+        let mut sources: Vec<(u32, u32)> = Vec::new();
+        let mut last_reader = vec![NONE; facts.history.len()];
+        // A single register read cannot contradict itself.
+        let min_reads = if facts.history.kind == Kind::Register { 2 } else { 1 };
+        for reader in 0..facts.history.len() as u32 {
+            let reads = facts.reads.of(reader);
+            self.deadline.spend(reads.len())?;
+            if (reader as usize).is_multiple_of(BLOCK) {
+                let writers = facts.sources[facts.reads.range(reader, BLOCK)].iter().filter(|writer| **writer != NONE);
+                prefetch(
+                    writers
+                        .clone()
+                        .map(|writer| last_reader[*writer as usize] ^ facts.writes.range(*writer, 1).start as u32),
+                );
+                prefetch(writers.map(|writer| facts.writes.of(*writer).first().map_or(0, |write| write.key)));
+            }
+            if reads.len() < min_reads {
+                continue;
+            }
+            self.sources(reader, &mut last_reader, &mut sources)?;
+            if from_then_on {
+                sources.retain(|(_, at)| (*at as usize) < reads.len());
+            }
+            // From the last read to the first: for each the next one of its key that found something else.
+            others.clear();
+            others.resize(reads.len(), NONE);
+            for (at, read) in reads.iter().enumerate().rev() {
+                let place = &mut places[read.key as usize];
+                if place.transaction == reader {
+                    let next = place.at as usize;
+                    others[at] = if reads[next].version == read.version { others[next] } else { place.at };
+                }
+                *place = Place { transaction: reader, at: at as u32 };
+                while let Some((writer, _)) = sources.pop_if(|(_, seen)| from_then_on && *seen == at as u32) {
+                    self.seen(reader, writer, &reads[at..], at as u32, &places, &others)?;
+                }
+            }
+            if !from_then_on {
+                for (writer, _) in &sources {
+                    self.seen(reader, *writer, reads, 0, &places, &others)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// `reader` saw `writer`: of the reads from `first` on, the first of each key that is not his must have
+    /// found something later. Later ones are forced by what that one found.
+    fn seen(
+        &mut self,
+        reader: u32,
+        writer: u32,
+        reads: &[Touch],
+        first: u32,
+        places: &[Place],
+        others: &[u32],
+    ) -> Result<(), Outcome> {
+        let facts = self.facts;
+        let writes = facts.writes.of(writer);
+        self.deadline.spend(writes.len().min(reads.len()))?;
+        let mut shared = |at: u32, written: u32| {
+            let read = reads[(at - first) as usize];
+            let own = read.version != NONE && facts.writer(read.version) == writer;
+            match if own { others[at as usize] } else { at } {
+                NONE => Ok(()),
+                other => self.force(writer, written, reader, reads[(other - first) as usize]),
+            }
+        };
+        if writes.len() <= reads.len() * 4 {
+            for write in writes {
+                let place = places[write.key as usize];
+                if place.transaction == reader {
+                    shared(place.at, write.version)?;
+                }
+            }
+            return Ok(());
+        }
+        for (at, read) in (first..).zip(reads) {
+            let is_first = places[read.key as usize].at == at;
+            if is_first && let Ok(found) = writes.binary_search_by_key(&read.key, |write| write.key) {
+                shared(at, writes[found].version)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sessions read no key as it was before they wrote it last.
+    fn own(&mut self) -> Result<(), Outcome> {
+        let facts = self.facts;
+        let history = facts.history;
+        let mut order: Vec<u32> = (0..history.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
+        order.sort_by_key(|at| history.transactions[*at as usize].session);
+        // key → session, its last writer, and the version written
+        let mut last = vec![(NONE, NONE, NONE); history.keys as usize];
+        for transaction in order {
+            let Some(circumstances) = history.transactions.get(transaction as usize) else { continue };
+            self.deadline.spend(facts.reads.of(transaction).len())?;
+            for read in facts.reads.of(transaction) {
+                let (session, writer, written) = last[read.key as usize];
+                if session == circumstances.session {
+                    self.force(writer, written, transaction, *read)?;
+                }
+            }
+            if circumstances.end == End::Committed {
+                for write in facts.writes.of(transaction) {
+                    last[write.key as usize] = (circumstances.session, transaction, write.version);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Who sees a transaction sees all that it could have seen.
+    fn causal(&mut self) -> Result<(), Outcome> {
+        causal::force(self.facts, &mut self.deadline, |writer, reader, read| {
+            if read.version == NONE {
+                return Err(Outcome::Missed { reader, writer, key: read.key });
+            }
+            let to = self.facts.writer(read.version);
+            self.forced.push(Forced { from: writer, to, by: reader, version: read.version });
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,148 @@
+//! The engine against definitions, on small histories: everything that it says must be so, and nothing may
+//! be missing.
+
+mod exhaustive;
+mod explanations;
+mod metamorphic;
+mod oracle;
+mod random;
+mod requests;
+mod views;
+
+use duress_isolation::notation::{history, parse};
+use duress_isolation::{
+    History, Kind, Level, Levels, Limits, PLANTED, Phenomenon, check, check_levels, in_time, replay, verify,
+};
+
+/// Checks a history, has everything confirmed, and compares the levels with those that hold by definition.
+/// The levels that the engine left open; or what is wrong.
+fn agree(history: &History) -> Result<Levels, String> {
+    let report = check(history, Limits::default(), true);
+    for anomaly in &report.anomalies {
+        let name = anomaly.name();
+        verify(history, anomaly).map_err(|refuted| format!("{name} is refuted: {refuted:?} {anomaly:?}"))?;
+    }
+    if let Some(order) = &report.order {
+        let refuted = |refuted| format!("the serial order is refuted: {refuted:?} {order:?}");
+        replay(history, order).map_err(refuted)?;
+        if report.holds.has(Level::StrictSerializable) {
+            in_time(history, order).map_err(refuted)?;
+        }
+    }
+    // A weak level by itself is decided with less, and alike.
+    for level in [Level::ReadCommitted, Level::SessionReadAtomic, Level::Causal] {
+        let alone = check_levels(history, Levels::of(level), Limits::default(), false);
+        if alone.holds.has(level) != report.holds.has(level) || alone.violated.has(level) != report.violated.has(level)
+        {
+            return Err(format!("{level} by itself: {alone:?}"));
+        }
+    }
+    let truth = oracle::levels(history);
+    let mut open = Levels::default();
+    for level in Level::ALL {
+        let (holds, violated) = (report.holds.has(level), report.violated.has(level));
+        if holds && violated {
+            return Err(format!("{level} holds and is violated"));
+        }
+        // What violates a level violates whatever implies it, and what holds has all that it implies.
+        let above = level.implying().iter().find(|above| violated && !report.violated.has(*above));
+        let below = level.implied().iter().find(|below| holds && !report.holds.has(*below));
+        if let Some(other) = above.or(below) {
+            return Err(format!("{level} and {other} don't go together"));
+        }
+        if !holds && !violated {
+            open = open.or(Levels::of(level));
+        } else if holds != truth.has(level) {
+            let names: Vec<String> = report.anomalies.iter().map(|anomaly| anomaly.name()).collect();
+            return Err(format!("{level} holds: the engine says {holds}, the definition {}: {names:?}", !holds));
+        }
+    }
+    Ok(open)
+}
+
+#[test]
+fn planted_anomalies_violate_what_they_say() {
+    for planted in PLANTED {
+        for (kind, violated) in [(Kind::ListAppend, Some(planted.violates.0)), (Kind::Register, planted.violates.1)] {
+            let history = history(kind, &parse(planted.transactions).unwrap()).unwrap();
+            assert_eq!(agree(&history), Ok(Levels::default()), "{} of {kind:?}", planted.name);
+            let weakest = check(&history, Limits::default(), false).violated.weakest();
+            if let Some(level) = violated {
+                assert!(weakest.contains(&level), "{} of {kind:?} violates {weakest:?}", planted.name);
+            }
+        }
+    }
+}
+
+/// Who finds nothing but what he appended himself came before all others.
+#[test]
+fn own_appends_tell_what_was_there_before() {
+    let transactions = "a 4-21: y+20 x=[]
+                        b 32-113: x+1 x=[1]
+                        c 66-83: x+10 y=[]
+                        c 166-183: y+30 x=[]";
+    let history = history(Kind::ListAppend, &parse(transactions).unwrap()).unwrap();
+    assert_eq!(agree(&history), Ok(Levels::default()));
+    assert!(check(&history, Limits::default(), false).violated.has(Level::SnapshotIsolation));
+}
+
+/// Real time can close a cycle with two anti-dependencies where none with one is.
+#[test]
+fn snapshots_must_not_turn_back_in_real_time() {
+    let transactions = "a 0-10: x+1
+                        b 1-9: x=[1] y=[]
+                        c 2-3: y+1
+                        d 4-5: x=[]";
+    for kind in [Kind::ListAppend, Kind::Register] {
+        let history = history(kind, &parse(transactions).unwrap()).unwrap();
+        assert_eq!(agree(&history), Ok(Levels::default()));
+        let weakest = check(&history, Limits::default(), false).violated.weakest();
+        assert_eq!(weakest, [Level::StrongSnapshotIsolation], "{kind:?}");
+    }
+}
+
+#[test]
+fn a_stronger_level_is_violated_wherever_a_weaker_one_is() {
+    for level in Level::ALL {
+        for weaker in level.implied().iter() {
+            assert!(weaker.implying().has(level), "{level} implies {weaker}");
+            assert!(level.rank() >= weaker.rank(), "{level} is listed before {weaker}");
+        }
+    }
+    for phenomenon in Phenomenon::ALL {
+        assert!(!phenomenon.about().is_empty());
+    }
+}
+
+#[test]
+fn lists_of_small_random_histories_are_judged_by_definition() {
+    random::compare(Kind::ListAppend, agree);
+}
+
+#[test]
+fn registers_of_small_random_histories_are_judged_by_definition() {
+    random::compare(Kind::Register, agree);
+}
+
+/// As many as a few seconds allow.
+const USUAL: [exhaustive::Size; 3] = [
+    exhaustive::Size { transactions: 2, steps: 2, keys: 2 },
+    exhaustive::Size { transactions: 3, steps: 1, keys: 2 },
+    exhaustive::Size { transactions: 2, steps: 3, keys: 1 },
+];
+
+#[test]
+fn lists_of_all_tiny_histories_are_judged_by_definition() {
+    let tried: usize =
+        exhaustive::sizes(&USUAL).into_iter().map(|size| exhaustive::compare(Kind::ListAppend, size, agree)).sum();
+    println!("{tried} histories");
+    assert!(tried > 1_000);
+}
+
+#[test]
+fn registers_of_all_tiny_histories_are_judged_by_definition() {
+    let tried: usize =
+        exhaustive::sizes(&USUAL).into_iter().map(|size| exhaustive::compare(Kind::Register, size, agree)).sum();
+    println!("{tried} histories");
+    assert!(tried > 1_000);
+}

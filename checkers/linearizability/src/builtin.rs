@@ -1,0 +1,44 @@
+//! The list of built-in models.
+
+use duress_checker_api::Judge;
+
+use crate::checker::Linearizable;
+use crate::models::{containers, locks};
+use crate::objects::containers::Containers;
+use crate::objects::locks::Locks;
+use crate::objects::register::Registers;
+use crate::objects::{counter, etcd, kv, log, multi_register, set, versioned};
+use crate::registers::dispatch::Judged;
+
+/// The checker of every built-in model, in listing order.
+// A static or an inlined function would compile every search again in the unit tests or in the caller.
+#[inline(never)]
+pub fn all() -> &'static [&'static dyn Judge] {
+    const ALL: &[&dyn Judge] = &[
+        &Judged(Registers { cas: false }),
+        &Judged(Registers { cas: true }),
+        &Linearizable(versioned::VersionedRegisters),
+        &Linearizable(multi_register::MultiRegisters),
+        &Linearizable(Locks(locks::Discipline::Anyone)),
+        &Linearizable(Locks(locks::Discipline::Holder)),
+        &Linearizable(Locks(locks::Discipline::Reentrant)),
+        &Linearizable(Locks(locks::Discipline::Fenced)),
+        &Linearizable(counter::Counters),
+        &Linearizable(set::Sets),
+        &Linearizable(Containers(containers::Discipline::Queue)),
+        &Linearizable(Containers(containers::Discipline::Stack)),
+        &Linearizable(Containers(containers::Discipline::Priority)),
+        &Linearizable(Containers(containers::Discipline::Greatest)),
+        &Linearizable(Containers(containers::Discipline::Deque)),
+        &Linearizable(Containers(containers::Discipline::Bag)),
+        &Linearizable(log::Logs),
+        &Linearizable(kv::KeyValue),
+        &etcd::Etcd,
+    ];
+    ALL
+}
+
+/// Looks up one of [`all`] by name.
+pub fn named(name: &str) -> Option<&'static dyn Judge> {
+    all().iter().copied().find(|checker| checker.name() == name)
+}

@@ -1,0 +1,65 @@
+//! The linearizability checker for any [`Object`].
+
+pub(crate) mod decode;
+mod excerpt;
+mod explain;
+mod partitions;
+mod shrink;
+
+use duress_checker_api::initial::INITIAL;
+use duress_checker_api::{Deadline, Initial, Judge, Report, Run, Settings};
+use duress_core::plugin::{Opt, Opts};
+
+use self::decode::read;
+use crate::initial::begun;
+use crate::object::Object;
+
+/// How to judge the calls of a part.
+#[derive(Clone, Copy)]
+pub(crate) struct How {
+    /// Nobody knows how the object was at first.
+    pub(crate) unknown: bool,
+    pub(crate) deadline: Deadline,
+    pub(crate) memory: usize,
+    pub(crate) certify: bool,
+}
+
+/// Judges whether histories of an object are linearizable.
+pub(crate) struct Linearizable<O>(pub O);
+
+impl<O: Object + Copy + 'static> Judge for Linearizable<O> {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn about(&self) -> &'static str {
+        self.0.about()
+    }
+
+    fn heeds(&self, _: &Initial) -> bool {
+        true
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        &[INITIAL]
+    }
+
+    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+        begun(Box::new(Linearizable(self.0)), options)
+    }
+
+    fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
+        self.check_run(history, settings)
+    }
+}
+
+impl<O: Object> Linearizable<O> {
+    /// Decodes and checks a history.
+    pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Report {
+        let deadline = Deadline::after(settings.budget.time);
+        duress_checker_api::of_the_workload(history, |history| match read(&self.0, history, &settings.initial) {
+            Ok(read) => self.check(history, &read, deadline, settings),
+            Err((place, why)) => Report::unfit(self.0.name(), &place, &why),
+        })
+    }
+}

@@ -1,0 +1,58 @@
+//! The sequential specification of append-only logs.
+
+use crate::search::SequentialSpec;
+
+/// A log and its elements.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Log(pub Vec<u32>);
+
+/// What can be asked of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum LogOp {
+    /// To have this at its end.
+    Append(u32),
+    /// All its elements.
+    Read,
+    /// Its element at an offset, from zero.
+    Get(u64),
+}
+
+/// What a log answers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LogRet {
+    /// It is done; where isn't said.
+    Done,
+    /// It is done, and this is its offset.
+    Offset(u64),
+    /// The elements.
+    Elements(Vec<u32>),
+    /// The element; `None`: there is none yet.
+    Element(Option<u32>),
+}
+
+impl SequentialSpec for Log {
+    type Op = LogOp;
+    type Ret = LogRet;
+
+    fn invoke(&mut self, op: &LogOp) -> LogRet {
+        match op {
+            LogOp::Append(element) => {
+                self.0.push(*element);
+                LogRet::Offset(self.0.len() as u64 - 1)
+            }
+            LogOp::Read => LogRet::Elements(self.0.clone()),
+            LogOp::Get(offset) => LogRet::Element(usize::try_from(*offset).ok().and_then(|at| self.0.get(at).copied())),
+        }
+    }
+
+    fn is_valid_step(&mut self, op: &LogOp, ret: &LogRet) -> bool {
+        match (op, ret) {
+            (LogOp::Append(_), LogRet::Done) => {
+                self.invoke(op);
+                true
+            }
+            (LogOp::Read, LogRet::Elements(elements)) => self.0 == *elements,
+            _ => self.invoke(op) == *ret,
+        }
+    }
+}

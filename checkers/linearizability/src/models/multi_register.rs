@@ -1,0 +1,69 @@
+//! The sequential specification of registers that are accessed together atomically.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::values::NIL;
+
+use crate::search::SequentialSpec;
+
+/// Registers and what they hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct MultiRegister {
+    held: BTreeMap<u32, u32>,
+    /// Nobody knows what those hold that are not among them; otherwise it is `nil`.
+    unknown: bool,
+}
+
+/// One step of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Step {
+    /// Reads a register.
+    Read(u32),
+    /// Sets a register to a value.
+    Write(u32, u32),
+    /// Has all hold what nobody knows.
+    Forget,
+}
+
+/// What the steps of an operation saw: for each read the value, or `None` if it isn't known.
+pub type Seen = Vec<Option<u32>>;
+
+impl SequentialSpec for MultiRegister {
+    type Op = Vec<Step>;
+    type Ret = Seen;
+
+    fn invoke(&mut self, op: &Vec<Step>) -> Seen {
+        let mut seen = Vec::new();
+        for step in op {
+            match step {
+                Step::Read(register) => seen.push(Some(self.held.get(register).copied().unwrap_or(NIL))),
+                Step::Write(register, NIL) if !self.unknown => drop(self.held.remove(register)),
+                Step::Write(register, value) => drop(self.held.insert(*register, *value)),
+                Step::Forget => (self.held, self.unknown) = (BTreeMap::new(), true),
+            }
+        }
+        seen
+    }
+
+    fn is_valid_step(&mut self, op: &Vec<Step>, ret: &Seen) -> bool {
+        if self.unknown {
+            // What is read of a register that nobody knows is what it held.
+            let mut said = ret.iter();
+            for step in op {
+                match step {
+                    Step::Read(register) => {
+                        let Some(said) = said.next() else { return false };
+                        let held = said.map(|said| *self.held.entry(*register).or_insert(said));
+                        if held != *said {
+                            return false;
+                        }
+                    }
+                    step => drop(self.invoke(&vec![*step])),
+                }
+            }
+            return said.next().is_none();
+        }
+        let seen = self.invoke(op);
+        seen.len() == ret.len() && seen.iter().zip(ret).all(|(is, said)| said.is_none() || is == said)
+    }
+}

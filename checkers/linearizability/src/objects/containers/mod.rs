@@ -1,0 +1,226 @@
+//! Queues, stacks, priority queues, deques and bags: what is put in is taken out once, in some order.
+
+pub(crate) mod packed;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use duress_checker_api::values::Values;
+use duress_core::history::{Function, Known, Operation, Value};
+
+use super::cannot;
+use crate::models::containers::{Container, ContainerOp, ContainerRet, Discipline};
+use crate::object::{Call, Object};
+use crate::search::entry::{Entries, Found};
+use crate::{monitor, search};
+
+/// Containers, one per key, empty at first.
+#[derive(Clone, Copy)]
+pub(crate) struct Containers(pub Discipline);
+
+impl Containers {
+    /// What an operation does, by its name; the element that is put in is not known here.
+    fn does(&self, function: &Function) -> Option<ContainerOp> {
+        let [insert, front] = [ContainerOp::Insert(0), ContainerOp::InsertFront(0)];
+        let name = function.name().replace('_', "-");
+        Some(match (self.0, name.as_str()) {
+            (Discipline::Deque, "push-back" | "push-right" | "add-last" | "enqueue-back" | "rpush") => insert,
+            (Discipline::Deque, "push-front" | "push-left" | "add-first" | "enqueue-front" | "lpush") => front,
+            (Discipline::Deque, "pop-front" | "pop-left" | "remove-first" | "lpop") => ContainerOp::Remove,
+            (Discipline::Deque, "pop-back" | "pop-right" | "remove-last" | "rpop") => ContainerOp::RemoveBack,
+            (Discipline::Deque, "peek-front" | "peek-left" | "peek-first") => ContainerOp::Peek,
+            (Discipline::Deque, "peek-back" | "peek-right" | "peek-last") => ContainerOp::PeekBack,
+            (Discipline::Deque, _) => return None,
+            (_, "peek") => ContainerOp::Peek,
+            (Discipline::Queue, "enqueue" | "enq" | "offer" | "push") => insert,
+            (Discipline::Queue, "dequeue" | "deq" | "poll" | "pop") => ContainerOp::Remove,
+            (Discipline::Stack, "push") => insert,
+            (Discipline::Stack, "pop") => ContainerOp::Remove,
+            (Discipline::Priority | Discipline::Greatest, "enqueue" | "add" | "insert" | "push" | "offer") => insert,
+            (Discipline::Priority | Discipline::Greatest, "dequeue" | "extract" | "poll" | "pop") => {
+                ContainerOp::Remove
+            }
+            (Discipline::Priority, "extract-min" | "delete-min" | "pop-min") => ContainerOp::Remove,
+            (Discipline::Priority, "peek-min" | "find-min") => ContainerOp::Peek,
+            (Discipline::Greatest, "extract-max" | "delete-max" | "pop-max") => ContainerOp::Remove,
+            (Discipline::Greatest, "peek-max" | "find-max") => ContainerOp::Peek,
+            (Discipline::Bag, "add" | "insert" | "put" | "push" | "enqueue") => insert,
+            (Discipline::Bag, "take" | "remove" | "pop" | "dequeue") => ContainerOp::Remove,
+            _ => return None,
+        })
+    }
+
+    fn item(&self, value: &Value, values: &mut Values) -> Result<i64, String> {
+        match (self.0, value) {
+            (_, Value::Nil) => Err("nil is no element".into()),
+            (Discipline::Priority | Discipline::Greatest, value) => {
+                let priority = value.as_int().ok_or_else(|| format!("{value} is no whole number, so no priority"))?;
+                Ok(if self.0 == Discipline::Greatest { !priority } else { priority })
+            }
+            (_, value) => Ok(values.number(value).into()),
+        }
+    }
+}
+
+impl Object for Containers {
+    type Spec = Container;
+
+    fn name(&self) -> &'static str {
+        match self.0 {
+            Discipline::Queue => "queue",
+            Discipline::Stack => "stack",
+            Discipline::Priority => "priority-queue",
+            Discipline::Greatest => "max-priority-queue",
+            Discipline::Deque => "deque",
+            Discipline::Bag => "bag",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self.0 {
+            Discipline::Queue => {
+                "linearizable FIFO queues: enqueue v, dequeue -> v or nil (empty), peek, drain -> [v ...]"
+            }
+            Discipline::Stack => "linearizable LIFO stacks: push v, pop -> v or nil (empty), peek",
+            Discipline::Priority => {
+                "linearizable priority queues: insert n, extract-min -> the smallest n, or nil (empty), peek"
+            }
+            Discipline::Greatest => "the same, where the greatest comes out first: insert n, extract-max -> n, peek",
+            Discipline::Deque => {
+                "linearizable queues with two ends: push-front v, push-back v, pop-front, pop-back, peek-front, peek-back"
+            }
+            Discipline::Bag => "linearizable bags, of which any element may come out: add v, take -> v or nil (empty)",
+        }
+    }
+
+    fn initial(&self) -> Container {
+        Container::new(self.0)
+    }
+
+    /// Its elements, the next one first; of a stack, the last that was put in last.
+    fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<ContainerOp>, String> {
+        let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
+        elements.iter().map(|element| Ok(ContainerOp::Insert(self.item(element, values)?))).collect()
+    }
+
+    /// Each element is put in once, so what came out before it was put in, or never was, had been there
+    /// at first; in the order in which it came out. What else was there never came out, and forbids
+    /// something at most. Can't be told where elements are put in or come out several times, or at two ends.
+    fn pasts(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
+        let mut inserted: BTreeMap<i64, u64> = BTreeMap::new();
+        for entry in entries {
+            match entry.op {
+                ContainerOp::Insert(item) if inserted.insert(item, entry.invoked).is_some() => return None,
+                ContainerOp::InsertFront(_) => return None,
+                _ => {}
+            }
+        }
+        if self.0 == Discipline::Deque {
+            return None;
+        }
+        let mut taken: BTreeMap<i64, u64> = BTreeMap::new();
+        for entry in entries {
+            let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned else { continue };
+            // Whoever sees one again that is out already, sees another one.
+            let again = match entry.op {
+                ContainerOp::Peek | ContainerOp::PeekBack => taken.get(item).is_some_and(|out| entry.invoked > *out),
+                _ => taken.insert(*item, *end).is_some(),
+            };
+            if again {
+                return None;
+            }
+        }
+        let mut seen: Vec<(u64, i64)> = Vec::new();
+        for entry in entries {
+            if let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned
+                && inserted.get(item).is_none_or(|from| end < from)
+            {
+                seen.push((*end, *item));
+            }
+        }
+        seen.sort_unstable();
+        let mut known = BTreeSet::new();
+        seen.retain(|(_, item)| known.insert(*item));
+        if self.0 == Discipline::Stack {
+            seen.reverse();
+        }
+        Some(vec![seen.into_iter().map(|(_, item)| ContainerOp::Insert(item)).collect()])
+    }
+
+    fn calls(
+        &self,
+        operation: &Operation,
+        known: Known<'_>,
+        values: &mut Values,
+        calls: &mut Vec<Call<Container>>,
+    ) -> Result<(), String> {
+        let function = &operation.op.f;
+        match (self.does(function), known) {
+            (Some(op @ (ContainerOp::Insert(_) | ContainerOp::InsertFront(_))), known) => {
+                let item = self.item(&operation.op.value, values)?;
+                let front = matches!(op, ContainerOp::InsertFront(_));
+                let op = if front { ContainerOp::InsertFront(item) } else { ContainerOp::Insert(item) };
+                calls.push(Call::new(op, matches!(known, Known::Happened(_)).then_some(ContainerRet::Done)));
+                Ok(())
+            }
+            (Some(op), Known::Happened(Value::Nil)) => {
+                calls.push(Call { op, ret: Some(ContainerRet::Taken(None)), passive: self.0 != Discipline::Bag });
+                Ok(())
+            }
+            (Some(op), Known::Happened(value)) => {
+                let taken = ContainerRet::Taken(Some(self.item(value, values)?));
+                let looks = matches!(op, ContainerOp::Peek | ContainerOp::PeekBack);
+                calls.push(if looks { Call::look(op, taken) } else { Call::new(op, Some(taken)) });
+                Ok(())
+            }
+            (Some(ContainerOp::Peek | ContainerOp::PeekBack), _) => Ok(()),
+            (Some(op), _) => {
+                calls.push(Call::new(op, None));
+                Ok(())
+            }
+            (None, Known::Happened(drained)) if *function == Function::Drain && self.0 == Discipline::Queue => {
+                let Some(drained) = drained.as_elements() else {
+                    return Err(format!("a drain gave {drained}, which is no list"));
+                };
+                for value in drained {
+                    let taken = ContainerRet::Taken(Some(self.item(value, values)?));
+                    calls.push(Call::new(ContainerOp::Remove, Some(taken)));
+                }
+                // It ends when there is no more.
+                calls.push(Call::look(ContainerOp::Remove, ContainerRet::Taken(None)));
+                Ok(())
+            }
+            (None, _) if *function == Function::Drain && self.0 == Discipline::Queue => {
+                Err("a drain of which nobody knows what it took".into())
+            }
+            (None, _) => cannot(
+                operation,
+                match self.0 {
+                    Discipline::Queue => "enqueue, dequeue, peek and drain",
+                    Discipline::Stack => "push, pop and peek",
+                    Discipline::Priority => "insert, extract-min and peek",
+                    Discipline::Greatest => "insert, extract-max and peek",
+                    Discipline::Deque => "push, pop and peek at the front or back",
+                    Discipline::Bag => "add and take",
+                },
+            ),
+        }
+    }
+
+    fn monitor(&self, entries: &Entries<Container>) -> Option<Found> {
+        monitor::judge(self.0, entries)
+    }
+
+    /// All that is about one element goes together; looking into an empty container goes alone. An
+    /// element that was seen but never taken is about nothing else either.
+    fn classes(&self, entries: &Entries<Container>) -> Vec<Option<u64>> {
+        let empty = |at: usize| Some(at as u64 + (1 << 63));
+        let class = |(at, entry): (usize, &search::Entry<ContainerOp, ContainerRet>)| match (&entry.op, &entry.returned)
+        {
+            (ContainerOp::Insert(item) | ContainerOp::InsertFront(item), _)
+            | (_, Some((_, ContainerRet::Taken(Some(item))))) => Some(item.cast_unsigned() & !(1 << 63)),
+            (ContainerOp::Remove | ContainerOp::RemoveBack, None) => None,
+            _ => empty(at),
+        };
+        entries.iter().enumerate().map(class).collect()
+    }
+}

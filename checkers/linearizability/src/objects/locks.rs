@@ -1,0 +1,170 @@
+//! Locks: who may hold one, and how often.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::operation::{acquires, says_done, token};
+use duress_checker_api::values::Values;
+use duress_core::history::{Known, Operation, Value};
+
+use super::cannot;
+use crate::models::locks::{Discipline, Lock, LockOp, LockRet};
+use crate::object::{CUTS, Call, Object};
+use crate::proofs::{self, Proof};
+use crate::search::entry::Entries;
+
+/// How often a reentrant lock may have been taken before an excerpt begins.
+const DEEPEST: usize = 8;
+
+/// Locks, one per key, free at first.
+#[derive(Clone, Copy)]
+pub(crate) struct Locks(pub Discipline);
+
+impl Object for Locks {
+    type Spec = Lock;
+
+    fn name(&self) -> &'static str {
+        match self.0 {
+            Discipline::Anyone => "mutex",
+            Discipline::Holder => "owned-mutex",
+            Discipline::Reentrant => "reentrant-mutex",
+            Discipline::Fenced => "lock",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self.0 {
+            Discipline::Anyone => "mutexes: acquire, release; held by one at a time, released by anyone",
+            Discipline::Holder => "mutexes: acquire, release; held by one at a time, released by its holder only",
+            Discipline::Reentrant => "mutexes that their holder may acquire again and must release as often",
+            Discipline::Fenced => {
+                "locks with fencing tokens: acquire -> token, higher than all before; release by the holder only"
+            }
+        }
+    }
+
+    fn initial(&self) -> Lock {
+        Lock::new(self.0)
+    }
+
+    /// The lock's name may stand in the value: `:acquire "l"`, or `{:lock "l"}`.
+    fn key<'o>(&self, operation: &'o Operation) -> Option<&'o Value> {
+        operation.op.key.as_ref().or(match &operation.op.value {
+            // How it is held, not which.
+            Value::Keyword(mode) if matches!(mode.as_str(), "read" | "write" | "shared" | "exclusive") => None,
+            name @ (Value::Text(_) | Value::Keyword(_) | Value::Symbol(_)) => Some(name),
+            map => ["lock", "name", "key"].into_iter().find_map(|field| map.get(field)),
+        })
+    }
+
+    /// Who holds it, by the process' number.
+    fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<LockOp>, String> {
+        match state {
+            Value::Bool(false) => Ok(Vec::new()),
+            Value::Bool(true) if self.0 == Discipline::Anyone => Ok(vec![LockOp::Acquire(u64::MAX)]),
+            holder => match holder.as_u64() {
+                Some(holder) => Ok(vec![LockOp::Acquire(holder)]),
+                None => Err(format!("{holder} is no process that holds it")),
+            },
+        }
+    }
+
+    /// It was free, or held by one of those who release it. If it was held by another, and for good,
+    /// nobody can have done anything with it.
+    fn pasts(&self, entries: &Entries<Lock>) -> Option<Vec<Vec<LockOp>>> {
+        if self.0 == Discipline::Anyone {
+            return Some(vec![Vec::new(), vec![LockOp::Acquire(u64::MAX)]]);
+        }
+        let mut releases: BTreeMap<u64, usize> = BTreeMap::new();
+        for entry in entries {
+            if let LockOp::Release(process) = entry.op {
+                *releases.entry(process).or_default() += 1;
+            }
+        }
+        let deepest = |releases: usize| if self.0 == Discipline::Reentrant { releases.min(DEEPEST) } else { 1 };
+        let held = releases
+            .into_iter()
+            .flat_map(|(process, n)| (1..=deepest(n)).map(move |depth| vec![LockOp::Acquire(process); depth]));
+        Some(std::iter::once(Vec::new()).chain(held).collect())
+    }
+
+    /// Whoever is not in an excerpt can't hold what others hold, nor release it.
+    fn is_open(&self) -> bool {
+        self.0 == Discipline::Anyone
+    }
+
+    fn calls(
+        &self,
+        operation: &Operation,
+        known: Known<'_>,
+        _: &mut Values,
+        calls: &mut Vec<Call<Lock>>,
+    ) -> Result<(), String> {
+        let process = operation.process.0;
+        let Some(acquires) = acquires(&operation.op.f) else { return cannot(operation, "acquire and release") };
+        let grants_token = acquires && self.0 == Discipline::Fenced;
+        if matches!(known, Known::Happened(_)) && !grants_token {
+            says_done(operation)?;
+        }
+        let (op, ret) = match (acquires, known) {
+            (true, Known::Happened(result)) if grants_token => {
+                let Some(token) = token(result).filter(|token| *token > i64::MIN) else {
+                    return Err(format!("an acquire gave {result}, which is no token"));
+                };
+                (LockOp::Acquire(process), Some(LockRet::Token(token)))
+            }
+            (true, Known::Happened(_)) => (LockOp::Acquire(process), Some(LockRet::Done)),
+            (true, _) => (LockOp::Acquire(process), None),
+            (false, Known::Happened(_)) => (LockOp::Release(process), Some(LockRet::Done)),
+            (false, _) => (LockOp::Release(process), None),
+        };
+        calls.push(Call::new(op, ret));
+        Ok(())
+    }
+
+    fn proof(&self, entries: &Entries<Lock>) -> Option<Proof> {
+        if self.0 == Discipline::Anyone { proofs::lock(entries) } else { None }
+    }
+
+    /// Where nothing is in progress and as much was released as acquired, the lock is free as at
+    /// first.
+    fn cuts(&self, entries: &Entries<Lock>, calls: &[usize]) -> Vec<Vec<usize>> {
+        let mut cuts = Vec::new();
+        let (mut held, mut latest) = (0, 0);
+        for (place, at) in calls.iter().enumerate() {
+            let entry = &entries[*at];
+            if held == 0 && latest < entry.invoked && place > 0 {
+                cuts.push(&calls[place..]);
+            }
+            held += if matches!(entry.op, LockOp::Acquire(_)) { 1 } else { -1 };
+            latest = latest.max(entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end));
+        }
+        let cuts = cuts.into_iter().rev().take(CUTS).map(<[usize]>::to_vec);
+        // Tokens must go on from where they were.
+        if self.0 == Discipline::Fenced { Vec::new() } else { cuts.collect() }
+    }
+
+    /// Where a lock has owners, a hold goes as a whole, from the acquire to the last release: nobody
+    /// else can have acted on the lock meanwhile.
+    fn classes(&self, entries: &Entries<Lock>) -> Vec<Option<u64>> {
+        if self.0 == Discipline::Anyone {
+            return vec![None; entries.len()];
+        }
+        // For each process: its present hold's class, its depth, and whether that is known.
+        let mut holds: BTreeMap<u64, (u64, i64, bool)> = BTreeMap::new();
+        let mut classes = Vec::with_capacity(entries.len());
+        for (at, entry) in entries.iter().enumerate() {
+            let (process, change) = match entry.op {
+                LockOp::Acquire(process) => (process, 1),
+                LockOp::Release(process) => (process, -1),
+            };
+            let hold = holds.entry(process).or_insert((at as u64, 0, true));
+            if hold.1 == 0 && hold.2 {
+                hold.0 = at as u64;
+            }
+            hold.1 += change;
+            hold.2 &= entry.returned.is_some();
+            classes.push(Some(hold.0));
+        }
+        classes
+    }
+}

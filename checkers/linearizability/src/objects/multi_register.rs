@@ -1,0 +1,331 @@
+//! Several registers that are read and written together, atomically.
+
+use std::collections::{BTreeMap, HashMap};
+
+use duress_checker_api::values::{NIL, Values};
+use duress_checker_api::{Deadline, RegisterOp};
+use duress_core::history::{Function, Known, Operation, Value};
+
+use super::cannot;
+use crate::models::multi_register::{MultiRegister, Seen, Step};
+use crate::models::register::RegisterRet;
+use crate::object::{Call, Object, Part};
+use crate::proofs::{self, Proof, View};
+use crate::search::entry::Entries;
+use crate::search::{Entry, Outcome, forward, wgl};
+
+/// Registers that are read and written together.
+#[derive(Clone, Copy)]
+pub(crate) struct MultiRegisters;
+
+impl Object for MultiRegisters {
+    type Spec = MultiRegister;
+
+    fn name(&self) -> &'static str {
+        "multi-register"
+    }
+
+    fn about(&self) -> &'static str {
+        "registers, nil at first, of which several are read or written at once: txn [[:r k v] [:w k v] ...], \
+         or read and write of maps {k v}"
+    }
+
+    fn initial(&self) -> MultiRegister {
+        MultiRegister::default()
+    }
+
+    /// A map from registers to what they hold.
+    fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<Vec<Step>>, String> {
+        let Value::Map(held) = state else { return Err(format!("{state} is no map of registers and their values")) };
+        // One by one, so that registers that nobody touches together stay apart.
+        let mut writes = Vec::new();
+        for (register, value) in held {
+            let value = values.number(value);
+            writes.extend(values.named(register).into_iter().map(|register| vec![Step::Write(register, value)]));
+        }
+        Ok(writes)
+    }
+
+    /// A value that is not a map is the initial value of every register.
+    fn begin_part(
+        &self,
+        state: &Value,
+        entries: &Entries<MultiRegister>,
+        values: &mut Values,
+    ) -> Result<Vec<Vec<Step>>, String> {
+        if matches!(state, Value::Map(_)) {
+            return self.begin(state, values);
+        }
+        let read = entries.iter().flat_map(|entry| &entry.op).filter_map(|step| match step {
+            Step::Read(register) => Some(*register),
+            _ => None,
+        });
+        let (registers, value): (std::collections::BTreeSet<u32>, u32) = (read.collect(), values.number(state));
+        Ok(registers.into_iter().map(|register| vec![Step::Write(register, value)]).collect())
+    }
+
+    fn pasts(&self, _: &Entries<MultiRegister>) -> Option<Vec<Vec<Vec<Step>>>> {
+        Some(vec![vec![vec![Step::Forget]]])
+    }
+
+    fn learns(&self) -> bool {
+        true
+    }
+
+    fn calls(
+        &self,
+        operation: &Operation,
+        known: Known<'_>,
+        values: &mut Values,
+        calls: &mut Vec<Call<MultiRegister>>,
+    ) -> Result<(), String> {
+        let said = match known {
+            Known::Happened(Value::Nil) if operation.op.f == Function::Txn => Some(operation.op.unsaid()),
+            Known::Happened(result) => Some(result),
+            _ => None,
+        };
+        let mut steps = Vec::new();
+        let mut seen = Vec::new();
+        match (&operation.op.f, said.unwrap_or(&operation.op.value)) {
+            (Function::Txn, Value::Vector(micro)) => {
+                for micro in micro {
+                    match micro.as_sequence() {
+                        // As Elle has it: nil is the initial version.
+                        Some([Value::Keyword(what), register, value]) if what == "r" => {
+                            steps.push(Step::Read(values.number(register)));
+                            seen.push(said.map(|_| values.number(value)));
+                        }
+                        // As Knossos has it, where nil may tell nothing.
+                        Some([Value::Keyword(what), register, value]) if what == "read" => {
+                            steps.push(Step::Read(values.number(register)));
+                            seen.push(said.and_then(|_| values.tells(value)));
+                        }
+                        Some([Value::Keyword(what), register, value]) if matches!(what.as_str(), "w" | "write") => {
+                            steps.push(Step::Write(values.number(register), values.number(value)));
+                        }
+                        _ => return Err(format!("{micro} is neither [:r key value] nor [:w key value]")),
+                    }
+                }
+            }
+            (Function::Read, Value::Map(read)) => {
+                for (register, value) in read {
+                    steps.push(Step::Read(values.number(register)));
+                    seen.push(said.and_then(|_| values.tells(value)));
+                }
+            }
+            (Function::Write, _) => {
+                let Value::Map(written) = &operation.op.value else {
+                    return Err(format!("a write of {}, which is no map", operation.op.value));
+                };
+                for (register, value) in written {
+                    steps.push(Step::Write(values.number(register), values.number(value)));
+                }
+            }
+            (Function::Read, _) if said.is_none() => return Ok(()),
+            (Function::Txn | Function::Read, other) => {
+                return Err(format!("{other} is no result of a {}", operation.op.f));
+            }
+            _ => return cannot(operation, "txn, read and write"),
+        }
+        let looks = steps.iter().all(|step| matches!(step, Step::Read(_)));
+        match said {
+            Some(_) if looks => calls.push(Call::look(steps, seen)),
+            Some(_) => calls.push(Call::new(steps, Some(seen))),
+            None if looks => {}
+            None => calls.push(Call::new(steps, None)),
+        }
+        Ok(())
+    }
+
+    fn proof(&self, entries: &Entries<MultiRegister>) -> Option<Proof> {
+        proofs::side_by_side(entries, |entry| {
+            let mut said = entry.returned.iter().flat_map(|(_, seen)| seen);
+            // What each held before the call, as far as it says, and holds after it.
+            let mut registers: BTreeMap<u32, (Option<u32>, Option<u32>)> = BTreeMap::new();
+            for step in &entry.op {
+                match step {
+                    Step::Read(register) => {
+                        let said = said.next().copied().flatten();
+                        let (found, set) = registers.entry(*register).or_default();
+                        *found = found.or(said.filter(|_| set.is_none()));
+                    }
+                    Step::Write(register, value) => registers.entry(*register).or_default().1 = Some(*value),
+                    Step::Forget => {}
+                }
+            }
+            let end = entry.returned.as_ref().map(|(end, _)| *end);
+            let view = |(register, held)| {
+                let (op, ret) = match held {
+                    (Some(from), Some(to)) => (RegisterOp::Cas { from, to }, RegisterRet::Done),
+                    (None, Some(to)) => (RegisterOp::Write(to), RegisterRet::Done),
+                    (Some(found), None) => (RegisterOp::Read, RegisterRet::Value(found)),
+                    (None, None) => return None,
+                };
+                let passive = op == RegisterOp::Read;
+                Some((register, View { op, invoked: entry.invoked, returned: end.map(|end| (end, ret)), passive }))
+            };
+            registers.into_iter().filter_map(view).collect()
+        })
+    }
+
+    fn search(
+        &self,
+        entries: &Entries<MultiRegister>,
+        deadline: Deadline,
+        memory_bytes: usize,
+        certify: bool,
+    ) -> Outcome {
+        let search = |entries: &Entries<MultiRegister>| {
+            forward::either(self.initial(), entries, deadline, memory_bytes, certify)
+        };
+        if entries.iter().all(|entry| entry.returned.is_some())
+            || entries.iter().any(|entry| entry.op == [Step::Forget])
+        {
+            return search(entries);
+        }
+        if let Some(outcome) = self.proof(entries).and_then(|proof| proof.outcome(entries)) {
+            return outcome;
+        }
+        let (settled, origins) = settled(entries);
+        // That looks ahead, so it can't tell at which return a history fails.
+        let postponed = postponed(&settled, &origins, entries);
+        match wgl::thrifty_or(self.initial(), &postponed, (deadline, memory_bytes), || search(&settled)) {
+            Outcome::Linearizable { order } => {
+                Outcome::Linearizable { order: order.into_iter().map(|at| origins[at].call).collect() }
+            }
+            Outcome::NotLinearizable { stuck } => Outcome::NotLinearizable { stuck: origins[stuck].ends_with },
+            Outcome::Unknown { valid_up_to, limit } => {
+                let added = origins.iter().filter(|origin| origin.call != origin.ends_with).count();
+                Outcome::Unknown { valid_up_to: valid_up_to.saturating_sub(added), limit }
+            }
+        }
+    }
+
+    /// Registers that no operation touches together can be judged apart.
+    fn split(&self, part: Part<MultiRegister>) -> Vec<Part<MultiRegister>> {
+        let register = |step: &Step| match step {
+            Step::Read(register) | Step::Write(register, _) => *register,
+            Step::Forget => u32::MAX,
+        };
+        let mut groups = Groups::default();
+        for entry in &part.entries {
+            for pair in entry.op.windows(2) {
+                groups.join(register(&pair[0]), register(&pair[1]));
+            }
+        }
+        let mut parts: Vec<Part<MultiRegister>> = Vec::new();
+        let mut by_group: BTreeMap<u32, usize> = BTreeMap::new();
+        for (entry, source) in part.entries.into_iter().zip(part.sources) {
+            let Some(first) = entry.op.first() else { continue };
+            let at = *by_group.entry(groups.of(register(first))).or_insert_with(|| {
+                parts.push(Part { key: part.key.clone(), entries: Vec::new(), sources: Vec::new() });
+                parts.len() - 1
+            });
+            parts[at].entries.push(entry);
+            parts[at].sources.push(source);
+        }
+        parts
+    }
+}
+
+/// Which call of the history a settled one is, and whose return it has.
+struct Origin {
+    call: usize,
+    ends_with: usize,
+}
+
+/// The same calls with fewer of unknown outcome. One whose writes nobody saw is left out. One that alone wrote a value
+/// has happened by the time that somebody has seen it.
+fn settled(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, Seen>>, Vec<Origin>) {
+    // For each write: how often it is there, and the first return of a call that saw its value.
+    let mut writes: HashMap<Step, (usize, Option<(u64, usize)>)> = HashMap::new();
+    for (at, entry) in entries.iter().enumerate() {
+        let mut said = entry.returned.iter().flat_map(|(end, seen)| seen.iter().map(|value| (*end, *value)));
+        for step in &entry.op {
+            let Step::Read(register) = step else {
+                writes.entry(*step).or_default().0 += 1;
+                continue;
+            };
+            if let Some((end, Some(value))) = said.next() {
+                let (_, first) = writes.entry(Step::Write(*register, value)).or_default();
+                *first = first.filter(|(sooner, _)| *sooner <= end).or(Some((end, at)));
+            }
+        }
+    }
+    let settle = |(call, entry): (usize, &Entry<Vec<Step>, Seen>)| {
+        let (mut entry, mut ends_with) = (entry.clone(), call);
+        if entry.returned.is_none() {
+            let own = || entry.op.iter().filter_map(|step| writes.get_key_value(step));
+            own().find(|(_, (_, seen))| seen.is_some())?;
+            let alone = own().filter(|(step, (count, _))| *count == 1 && !matches!(step, Step::Write(_, NIL)));
+            if let Some((end, by)) =
+                alone.filter_map(|(_, (_, seen))| *seen).min().filter(|(end, _)| *end > entry.invoked)
+            {
+                let reads = entry.op.iter().filter(|step| matches!(step, Step::Read(_))).count();
+                (entry.returned, ends_with) = (Some((end, vec![None; reads])), by);
+            }
+        }
+        Some((entry, Origin { call, ends_with }))
+    };
+    entries.iter().enumerate().filter_map(settle).unzip()
+}
+
+/// Settled calls, of which those that were given a return begin later: not before what changed one of the registers that
+/// they are seen in, and was over before they were seen. Taken any sooner they would fail, but only much later.
+fn postponed(
+    settled: &Entries<MultiRegister>,
+    origins: &[Origin],
+    entries: &Entries<MultiRegister>,
+) -> Vec<Entry<Vec<Step>, Seen>> {
+    // Of each register: the ends of its writes, ascending, and the latest invocation among them so far.
+    let mut changes: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
+    for entry in entries {
+        for (step, (end, _)) in entry.op.iter().zip(entry.returned.iter().cycle()) {
+            if let Step::Write(register, _) = step {
+                changes.entry(*register).or_default().push((*end, entry.invoked));
+            }
+        }
+    }
+    for writes in changes.values_mut() {
+        writes.sort_unstable();
+        (1..writes.len()).for_each(|at| writes[at].1 = writes[at].1.max(writes[at - 1].1));
+    }
+    let postpone = |(entry, origin): (&Entry<Vec<Step>, Seen>, &Origin)| {
+        let witness = &entries[origin.ends_with];
+        let read =
+            witness.op.iter().filter_map(|step| if let Step::Read(register) = step { Some(register) } else { None });
+        let seen = read.zip(witness.returned.iter().flat_map(|(_, seen)| seen));
+        let own = seen
+            .filter(|(register, value)| value.is_some_and(|value| entry.op.contains(&Step::Write(**register, value))));
+        let after = own.filter(|_| origin.call != origin.ends_with).filter_map(|(register, _)| {
+            let writes = changes.get(register)?;
+            Some(writes[..writes.partition_point(|(end, _)| *end < witness.invoked)].last()?.1)
+        });
+        Entry { invoked: after.fold(entry.invoked, u64::max), ..entry.clone() }
+    };
+    settled.iter().zip(origins).map(postpone).collect()
+}
+
+/// Disjoint sets of registers.
+#[derive(Default)]
+struct Groups(BTreeMap<u32, u32>);
+
+impl Groups {
+    fn of(&mut self, register: u32) -> u32 {
+        let mut at = register;
+        while let Some(up) = self.0.get(&at).copied() {
+            if let Some(above) = self.0.get(&up).copied() {
+                self.0.insert(at, above);
+            }
+            at = up;
+        }
+        at
+    }
+
+    fn join(&mut self, a: u32, b: u32) {
+        let (a, b) = (self.of(a), self.of(b));
+        if a != b {
+            self.0.insert(a, b);
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Registers that are read, written, and compared and set; judged by [`crate::engine`].
+//!
+//! [`crate::registers`] explains violations in a Duress run with its clients, nodes and faults. Both use the same
+//! pipeline and engine, so a history gets the same verdict whether it is live or imported.
+
+use std::collections::HashSet;
+
+use duress_checker_api::values::{NIL, Values};
+use duress_checker_api::{Deadline, RegisterOp};
+use duress_core::history::{Function, Known, Operation, Value};
+
+use super::{cannot, pair};
+use crate::engine;
+use crate::models::register::{Register, RegisterRet};
+use crate::object::{CUTS, Call, CallOf, Object};
+use crate::proofs::{self, Proof};
+use crate::search::entry::Entries;
+use crate::search::{self, Outcome};
+
+/// Registers, at first `nil`.
+#[derive(Clone, Copy)]
+pub(crate) struct Registers {
+    /// Whether there is a cas.
+    pub cas: bool,
+}
+
+impl Object for Registers {
+    type Spec = Register<u32>;
+
+    fn name(&self) -> &'static str {
+        if self.cas { "cas-register" } else { "register" }
+    }
+
+    fn about(&self) -> &'static str {
+        if self.cas {
+            "registers, one per key, nil at first: read, write v, cas [from to], which fails unless it finds from"
+        } else {
+            "registers, one per key, nil at first: read, write v"
+        }
+    }
+
+    fn initial(&self) -> Register<u32> {
+        Register(NIL)
+    }
+
+    fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<RegisterOp<u32>>, String> {
+        Ok(vec![RegisterOp::Write(values.number(state))])
+    }
+
+    /// What it held at first can only matter to who looked before the first change was over. Where
+    /// nobody did, or all found nothing, it may as well have held nothing.
+    fn pasts(&self, entries: &Entries<Register<u32>>) -> Option<Vec<Vec<RegisterOp<u32>>>> {
+        let changes = entries.iter().filter(|entry| !matches!(entry.op, RegisterOp::Read) && !entry.passive);
+        let first = changes.filter_map(|entry| Some(entry.returned.as_ref()?.0)).min().unwrap_or(u64::MAX);
+        let looked = entries.iter().filter(|entry| entry.invoked <= first);
+        let saw = looked.filter_map(|entry| match (&entry.op, &entry.returned) {
+            (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => Some(*value),
+            (RegisterOp::Cas { from, .. }, _) => Some(*from),
+            _ => None,
+        });
+        let values: std::collections::BTreeSet<u32> = saw.filter(|value| *value != NIL).collect();
+        let held = values.into_iter().map(|value| vec![RegisterOp::Write(value)]);
+        Some(std::iter::once(Vec::new()).chain(held).collect())
+    }
+
+    fn unseen(&self, call: &CallOf<Self>) -> Option<(RegisterOp<u32>, &'static str)> {
+        let found = match (&call.op, &call.returned) {
+            (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => *value,
+            (RegisterOp::Cas { from, .. }, Some((_, RegisterRet::Done))) => *from,
+            _ => return None,
+        };
+        Some((RegisterOp::Write(found), "write"))
+    }
+
+    fn calls(
+        &self,
+        operation: &Operation,
+        known: Known<'_>,
+        values: &mut Values,
+        calls: &mut Vec<Call<Register<u32>>>,
+    ) -> Result<(), String> {
+        // Porcupine's text has no nil: what has no value reads as the empty text.
+        let mut number = |value: &Value| match value {
+            Value::Text(text) if text.is_empty() && operation.op.f == Function::Get => NIL,
+            value => values.number(value),
+        };
+        if operation.op.f.reads()
+            && !operation.op.value.is_nil()
+            && Some(&operation.op.value) != operation.result.as_ref()
+        {
+            return Err(format!("a {} takes no value, and this one has {}", operation.op.f, operation.op.value));
+        }
+        let done = matches!(known, Known::Happened(_)).then_some(RegisterRet::Done);
+        calls.push(match (&operation.op.f, known) {
+            (Function::Read | Function::Get, Known::Happened(value)) => {
+                Call::look(RegisterOp::Read, RegisterRet::Value(number(value)))
+            }
+            (Function::Read | Function::Get, _) => return Ok(()),
+            (Function::Write | Function::Put, _) => Call::new(RegisterOp::Write(number(&operation.op.value)), done),
+            (Function::Other(name), _) if name.eq_ignore_ascii_case("set") && !operation.op.value.is_nil() => {
+                Call::new(RegisterOp::Write(number(&operation.op.value)), done)
+            }
+            (Function::Other(name), _) if name == "delete" => Call::new(RegisterOp::Write(NIL), done),
+            (Function::Cas, known) if self.cas => {
+                let (from, to) = pair(operation)?;
+                let op = RegisterOp::Cas { from: number(from), to: number(to) };
+                match known {
+                    Known::NotHeld(_) => Call::look(op, RegisterRet::Mismatch),
+                    _ => Call::new(op, done),
+                }
+            }
+            _ => return cannot(operation, if self.cas { "read, write and cas" } else { "read and write" }),
+        });
+        Ok(())
+    }
+
+    fn proof(&self, entries: &Entries<Register<u32>>) -> Option<Proof> {
+        // Without a cas, and where each value is written once, what is left after taking away says as much, and who
+        // read what.
+        let mut written = HashSet::new();
+        let together = entries.iter().any(|entry| match entry.op {
+            RegisterOp::Read => false,
+            RegisterOp::Write(value) => !written.insert(value),
+            RegisterOp::Cas { .. } => true,
+        });
+        if together { proofs::register(entries) } else { None }
+    }
+
+    /// What any change set that was invoked before a read was over, and nothing.
+    fn instead(&self, entries: &Entries<Register<u32>>, call: usize) -> Vec<(RegisterRet<u32>, Option<usize>)> {
+        let (RegisterOp::Read, Some((end, _))) = (&entries[call].op, &entries[call].returned) else {
+            return Vec::new();
+        };
+        let began = entries[call].invoked;
+        let changes = entries.iter().enumerate().filter(|(_, entry)| !entry.passive && entry.invoked <= *end);
+        // What had been replaced before the read began is not possible: the change that replaced it was over
+        // then, and began after the other was over.
+        let over = |entry: &CallOf<Self>| entry.returned.as_ref().map(|(end, _)| *end).filter(|end| *end < began);
+        let last = changes.clone().filter(|(_, entry)| over(entry).is_some()).map(|(_, entry)| entry.invoked).max();
+        let mut values: Vec<(u32, usize)> = changes
+            .filter(|(_, entry)| over(entry).is_none_or(|end| last.is_none_or(|last| end >= last)))
+            .filter_map(|(at, entry)| match entry.op {
+                RegisterOp::Write(value) | RegisterOp::Cas { to: value, .. } => Some((value, at)),
+                RegisterOp::Read => None,
+            })
+            .collect();
+        values.sort_unstable();
+        values.dedup_by_key(|(value, _)| *value);
+        let nothing = (last.is_none() && values.iter().all(|(value, _)| *value != NIL)).then_some((NIL, None));
+        let all = values.into_iter().map(|(value, at)| (value, Some(at))).chain(nothing);
+        all.map(|(value, at)| (RegisterRet::Value(value), at)).collect()
+    }
+
+    fn search(
+        &self,
+        entries: &Entries<Register<u32>>,
+        deadline: Deadline,
+        memory_bytes: usize,
+        certify: bool,
+    ) -> Outcome {
+        engine::search_until(NIL, entries, deadline, memory_bytes, certify)
+    }
+
+    /// After a write that nothing else overlaps, nothing matters that was over before it. But writes of what is
+    /// read later stay: without them a stale read would look like one from nowhere.
+    fn cuts(&self, entries: &Entries<Register<u32>>, calls: &[usize]) -> Vec<Vec<usize>> {
+        let (mut cuts, mut pending, mut latest) = (Vec::new(), Vec::new(), 0);
+        for (place, at) in calls.iter().enumerate() {
+            let entry = &entries[*at];
+            let Some((end, _)) = &entry.returned else {
+                pending.push(*at);
+                continue;
+            };
+            let alone = latest < entry.invoked && calls.get(place + 1).is_none_or(|next| *end < entries[*next].invoked);
+            if alone && place > pending.len() && matches!(entry.op, RegisterOp::Write(_)) {
+                cuts.push((place, pending.len()));
+            }
+            latest = latest.max(*end);
+        }
+        let cut = |(place, open): (usize, usize)| {
+            let mut cut = [&pending[..open], &calls[place..]].concat();
+            let read = |at: &usize| match entries[*at].returned {
+                Some((_, RegisterRet::Value(value))) => Some(value),
+                _ => None,
+            };
+            let mut unexplained: HashSet<u32> = cut.iter().filter_map(read).collect();
+            let mut explains =
+                |at: usize| matches!(&entries[at].op, RegisterOp::Write(value) if unexplained.remove(value));
+            cut.iter().for_each(|at| _ = explains(*at));
+            cut.extend(calls[..place].iter().rev().filter(|at| explains(**at)));
+            cut.sort_unstable();
+            cut
+        };
+        cuts.into_iter().rev().take(CUTS).map(cut).collect()
+    }
+
+    /// Reads go alone. Where there is no cas, all that is about one value goes together: what
+    /// remains of an order is one.
+    fn classes(&self, entries: &Entries<Register<u32>>) -> Vec<Option<u64>> {
+        let chained = entries.iter().any(|entry| matches!(entry.op, RegisterOp::Cas { .. }));
+        let class = |(at, entry): (usize, &search::Entry<RegisterOp<u32>, RegisterRet<u32>>)| match &entry.op {
+            RegisterOp::Write(value) if !chained => Some(u64::from(*value)),
+            RegisterOp::Read if !chained => match &entry.returned {
+                Some((_, RegisterRet::Value(value))) if *value != NIL => Some(u64::from(*value)),
+                _ => Some(at as u64 + (1 << 32)),
+            },
+            _ => entry.passive.then_some(at as u64 + (1 << 32)),
+        };
+        entries.iter().enumerate().map(class).collect()
+    }
+}

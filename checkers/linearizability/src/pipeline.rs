@@ -1,0 +1,332 @@
+//! The one front end for linearizability: search the partitions of a history, minimize the failures, and report.
+//!
+//! A history is linearizable if and only if each of its objects is (Herlihy and Wing, *Linearizability*, TOPLAS 1990,
+//! §3.3), so partitions are searched separately and in parallel. [`Partitions`] supplies the steps that depend on the
+//! model. Long register histories in compact form are searched by the engine, and join here at [`Totals`].
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use duress_checker_api::{Class, DeadEnd, Deadline, Limit, Report, Settings, Verdict, coverage, text};
+use duress_core::history::Value;
+use rayon::prelude::*;
+
+use crate::search::Outcome;
+
+/// The number of invalid partitions that get a counterexample. The others are only named.
+const MAX_EXPLAINED: usize = 3;
+
+/// The number of partitions that a report names.
+const MAX_NAMED: usize = 10;
+
+/// A parallel search gets this share of the memory budget, and is repeated alone if it needs more. The share is fixed
+/// so that results don't depend on the number of threads.
+const MEMORY_SHARES: usize = 32;
+
+/// Up to this many calls, using other threads costs more than it saves.
+const MAX_SERIAL_CALLS: usize = 1000;
+
+/// How long explaining may continue after the searches have used up the time budget.
+const MAX_GRACE: Duration = Duration::from_millis(300);
+
+/// Numbers the keys of a history in order of first appearance.
+#[derive(Default)]
+pub(crate) struct KeyIndex<'h> {
+    numbers: HashMap<Option<&'h Value>, usize>,
+    last: Option<(Option<&'h Value>, usize)>,
+}
+
+impl<'h> KeyIndex<'h> {
+    /// The partition of a key. `new` makes it if the key appears for the first time.
+    pub(crate) fn partition<'p, P>(
+        &mut self,
+        key: Option<&'h Value>,
+        partitions: &'p mut Vec<P>,
+        new: impl FnOnce() -> P,
+    ) -> &'p mut P {
+        let number = match self.last {
+            Some((last, number)) if last == key => number,
+            _ => *self.numbers.entry(key).or_insert(partitions.len()),
+        };
+        self.last = Some((key, number));
+        if number == partitions.len() {
+            partitions.push(new());
+        }
+        &mut partitions[number]
+    }
+}
+
+/// The resources of one search.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) deadline: Deadline,
+    pub(crate) memory: usize,
+    /// Whether an independent verifier must confirm the result.
+    pub(crate) certify: bool,
+}
+
+/// The result for one partition. Calls are indices into it.
+pub(crate) enum Answer {
+    Valid,
+    /// Valid according to a monitor, but the search for an order to certify ran out of budget.
+    Uncertified,
+    Invalid {
+        /// Calls that break a rule, if a monitor found them.
+        core: Option<(Vec<usize>, &'static str)>,
+        /// The call at whose return every order fails, if a search found it.
+        stuck: Option<usize>,
+    },
+    Unknown {
+        valid_up_to: usize,
+        limit: Limit,
+    },
+    /// Invalid from the default initial state, and undecidable from an unknown one.
+    Unfounded,
+    /// Two methods disagree, which is a bug in the checker.
+    Conflict(String),
+}
+
+impl Answer {
+    /// The answer of a search. With `certify`, `flaw` says why an order is not a linearization.
+    pub(crate) fn of(outcome: Outcome, certify: bool, flaw: impl FnOnce(&[usize]) -> Option<&'static str>) -> Answer {
+        match outcome {
+            Outcome::Linearizable { order } => match certify.then(|| flaw(&order)).flatten() {
+                Some(flaw) => Answer::Conflict(format!("the order that was found is not valid: {flaw}")),
+                None => Answer::Valid,
+            },
+            Outcome::NotLinearizable { stuck } => Answer::Invalid { core: None, stuck: Some(stuck) },
+            Outcome::Unknown { valid_up_to, limit } => Answer::Unknown { valid_up_to, limit },
+        }
+    }
+}
+
+/// A minimized violation, ready for the report.
+pub(crate) struct Counterexample {
+    pub(crate) sentence: String,
+    pub(crate) lines: Vec<String>,
+    /// Its operations, as ascending indices into the history.
+    pub(crate) operations: Vec<usize>,
+    pub(crate) orders: Vec<DeadEnd>,
+    /// Whether the verifier finds an order for these operations; `None` if it didn't run or finish.
+    pub(crate) has_order: Option<bool>,
+}
+
+/// A history split into independent partitions, numbered from zero.
+pub(crate) trait Partitions: Sync {
+    fn count(&self) -> usize;
+
+    fn name(&self, partition: usize) -> String;
+
+    /// The number of calls, and of those that returned.
+    fn size(&self, partition: usize) -> (usize, usize);
+
+    /// Decides a partition. The flag says whether a monitor did so without a search.
+    fn search(&self, partition: usize, limits: Limits) -> (Answer, bool);
+
+    /// The position in the history at which a call returned.
+    fn returned_at(&self, partition: usize, call: usize) -> Option<u64>;
+
+    /// Minimizes and describes an [`Answer::Invalid`].
+    fn explain(&self, partition: usize, answer: &Answer, limits: Limits) -> Counterexample;
+}
+
+/// The words in which a checker's reports differ.
+#[derive(Clone, Copy)]
+pub(crate) enum Wording {
+    /// Counts "parts" if there are several, including this many that were found valid earlier.
+    Parts { already_valid: usize },
+    /// Always counts "registers".
+    Registers,
+}
+
+/// The results of all partitions, if none is invalid.
+pub(crate) struct Totals {
+    pub(crate) partitions: usize,
+    /// Calls that returned.
+    pub(crate) completed: usize,
+    /// For each undecided partition: the limit that ended its search, and how many of its calls remain unchecked.
+    pub(crate) undecided: Vec<(Limit, usize)>,
+    /// Whether any operation observed a state.
+    pub(crate) observed: bool,
+}
+
+impl Totals {
+    /// The calls that the searches got past.
+    pub(crate) fn checked(&self) -> usize {
+        self.completed - self.undecided.iter().map(|(_, unchecked)| unchecked).sum::<usize>()
+    }
+
+    pub(crate) fn report(&self, checker: &str, wording: Wording) -> Report {
+        let registers = matches!(wording, Wording::Registers).then(|| text::count(self.partitions, "register"));
+        if !self.undecided.is_empty() {
+            let open = registers.map_or(String::new(), |all| format!("; {} of {all} undecided", self.undecided.len()));
+            let how_far = format!("valid up to operation {} of {}{open}", self.checked(), self.completed);
+            let mut report = Report::ran_out(checker, self.undecided.iter().map(|(limit, _)| *limit), &how_far);
+            report.cover(coverage::OPERATIONS, self.checked(), self.completed);
+            return report;
+        }
+        if self.completed == 0 {
+            let why = registers.map_or("No operation tells anything", |_| "No operation on a register succeeded");
+            return Report::unknown(checker, Class::Inconclusive, format!("{why}: nothing to judge."));
+        }
+        if !self.observed {
+            return Report::silent(checker);
+        }
+        let on = registers.map_or(String::new(), |all| format!(" on {all}"));
+        let (operations, are) =
+            (text::count(self.completed, "operation"), text::by_number(self.completed, "is", "are"));
+        Report::valid(checker, format!("{operations}{on} {are} linearizable."))
+    }
+}
+
+/// The report on a history, and the results behind it.
+pub(crate) struct Checked {
+    pub(crate) report: Report,
+    pub(crate) totals: Totals,
+    /// The invalid partitions, in the order in which they failed.
+    pub(crate) invalid: Vec<usize>,
+    /// How many partitions needed no search.
+    pub(crate) monitored: usize,
+}
+
+/// Checks every partition by `deadline`. `observed` is [`Totals::observed`].
+pub(crate) fn check(
+    checker: &str,
+    history: &dyn Partitions,
+    wording: Wording,
+    observed: bool,
+    deadline: Deadline,
+    settings: &Settings,
+) -> Checked {
+    let grace = deadline.extended(MAX_GRACE.min(settings.budget.time / 4));
+    let limits = Limits { deadline, memory: settings.budget.memory_bytes, certify: settings.certify };
+    let sizes: Vec<(usize, usize)> = (0..history.count()).map(|partition| history.size(partition)).collect();
+    let (answers, monitored): (Vec<Answer>, Vec<bool>) = search_all(history, &sizes, limits).into_iter().unzip();
+
+    let completed = sizes.iter().map(|(_, completed)| completed).sum();
+    let mut totals = Totals { partitions: sizes.len(), completed, undecided: Vec::new(), observed };
+    let (mut invalid, mut progress, mut conflict, mut unfounded) = (Vec::new(), Vec::new(), None, None);
+    for (partition, (answer, (_, completed))) in answers.iter().zip(&sizes).enumerate() {
+        match answer {
+            Answer::Valid | Answer::Uncertified => {}
+            Answer::Invalid { .. } => invalid.push(partition),
+            Answer::Unknown { valid_up_to, limit } => {
+                totals.undecided.push((*limit, completed.saturating_sub(*valid_up_to)));
+                if progress.len() < MAX_NAMED {
+                    let name = history.name(partition);
+                    progress.push(format!("{name}: valid up to operation {valid_up_to} of {completed}."));
+                }
+            }
+            Answer::Unfounded => unfounded = unfounded.or(Some(partition)),
+            Answer::Conflict(why) => conflict = conflict.or(Some(why)),
+        }
+    }
+    invalid.sort_by_cached_key(|partition| failed_at(history, *partition, &answers[*partition]));
+    let mut report = if let Some(why) = conflict {
+        contradiction(checker, why)
+    } else if !invalid.is_empty() {
+        let limits = Limits { deadline: grace, memory: limits.memory / MEMORY_SHARES, ..limits };
+        violation(checker, history, wording, &invalid, &answers, limits)
+    } else if let Some(partition) = unfounded {
+        let of = if sizes.len() > 1 { format!(" of {}", history.name(partition)) } else { String::new() };
+        let summary = format!(
+            "The operations{of} have no order if it begins as usual, and {checker} can't tell whether they have one if \
+             it doesn't: say how it began (--initial)."
+        );
+        Report::unknown(checker, Class::Inconclusive, summary)
+    } else {
+        Report { explanation: progress, ..totals.report(checker, wording) }
+    };
+    if settings.certify && report.verdict == Verdict::Valid {
+        note_certified(&mut report, answers.iter().all(|answer| matches!(answer, Answer::Valid)));
+    }
+    Checked { report, totals, invalid, monitored: monitored.into_iter().filter(|monitored| *monitored).count() }
+}
+
+fn search_all(history: &dyn Partitions, sizes: &[(usize, usize)], limits: Limits) -> Vec<(Answer, bool)> {
+    if let [_] = sizes {
+        return vec![history.search(0, limits)];
+    }
+    let share = Limits { memory: limits.memory / MEMORY_SHARES, ..limits };
+    let mut answers: Vec<_> = if sizes.iter().map(|(calls, _)| calls).sum::<usize>() <= MAX_SERIAL_CALLS {
+        (0..sizes.len()).map(|partition| history.search(partition, share)).collect()
+    } else {
+        // The largest go first, so that no thread is left with several of them at the end.
+        let mut order: Vec<usize> = (0..sizes.len()).collect();
+        order.sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
+        let order = order.into_par_iter().with_max_len(1.max(sizes.len() / 1024));
+        let mut numbered: Vec<_> = order.map(|partition| (partition, history.search(partition, share))).collect();
+        numbered.sort_unstable_by_key(|(partition, _)| *partition);
+        numbered.into_iter().map(|(_, answer)| answer).collect()
+    };
+    for (partition, answer) in answers.iter_mut().enumerate() {
+        if matches!(answer.0, Answer::Unknown { limit: Limit::Memory, .. }) {
+            *answer = history.search(partition, limits);
+        }
+    }
+    answers
+}
+
+fn failed_at(history: &dyn Partitions, partition: usize, answer: &Answer) -> u64 {
+    let end = |call: &usize| history.returned_at(partition, *call).unwrap_or(u64::MAX);
+    match answer {
+        Answer::Invalid { core: Some((calls, _)), .. } => calls.iter().map(end).max().unwrap_or(u64::MAX),
+        Answer::Invalid { stuck: Some(stuck), .. } => end(stuck),
+        _ => u64::MAX,
+    }
+}
+
+fn violation(
+    checker: &str,
+    history: &dyn Partitions,
+    wording: Wording,
+    invalid: &[usize],
+    answers: &[Answer],
+    limits: Limits,
+) -> Report {
+    let (explained, named) = invalid.split_at(invalid.len().min(MAX_EXPLAINED));
+    let found: Vec<Counterexample> =
+        explained.par_iter().map(|partition| history.explain(*partition, &answers[*partition], limits)).collect();
+    if found.iter().any(|one| one.has_order == Some(true)) {
+        return contradiction(checker, "the operations of its counterexample have an order");
+    }
+    let (count, noun) = match wording {
+        Wording::Parts { already_valid } => (history.count() + already_valid, "part"),
+        Wording::Registers => (history.count(), "register"),
+    };
+    let first = &found[0];
+    let summary = match (wording, count) {
+        (Wording::Parts { .. }, 1) => first.sentence.clone(),
+        _ => format!("{} of {} not linearizable: {}", invalid.len(), text::count(count, noun), first.sentence),
+    };
+    let confirmed = first.has_order == Some(false);
+    let mut report = Report::invalid(checker, summary);
+    for (at, one) in found.into_iter().enumerate() {
+        match at {
+            0 => (report.core, report.orders) = (one.operations, one.orders),
+            _ => report.explanation.push(one.sentence),
+        }
+        report.explanation.extend(one.lines);
+    }
+    if !named.is_empty() {
+        let names: Vec<String> = named.iter().map(|partition| history.name(*partition)).collect();
+        report.explanation.push(format!("Not linearizable either: {}.", text::list(&names, MAX_NAMED)));
+    }
+    if limits.certify {
+        note_certified(&mut report, confirmed);
+    }
+    report
+}
+
+fn note_certified(report: &mut Report, confirmed: bool) {
+    report.figure("certified", f64::from(u8::from(confirmed)));
+    if !confirmed {
+        report.explanation.push("Not certified: the verifier did not finish within the budget.".into());
+    }
+}
+
+fn contradiction(checker: &str, why: &str) -> Report {
+    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {why}."));
+    report.explanation.push("This is a bug in the checker; it says nothing about the history.".into());
+    report
+}

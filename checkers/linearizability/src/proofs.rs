@@ -1,0 +1,316 @@
+//! Short proofs that calls have no order, for objects of which no call can be left out singly: in a chain
+//! of cas, or of acquires and releases, each needs all before it. What contradicts itself there is often
+//! seen at once all the same: a value that was overwritten before it was read, more acquires than
+//! releases. Mostly a proof only tells a verdict; where calls of unknown outcome make searches long, it gives one.
+
+use std::collections::BTreeMap;
+
+use duress_checker_api::RegisterOp;
+use duress_checker_api::values::NIL;
+
+use crate::models::counter::{Counter, CounterOp, CounterRet};
+use crate::models::locks::{Lock, LockOp};
+use crate::models::register::{Register, RegisterRet};
+use crate::search::entry::Entries;
+use crate::search::{Entry, Outcome};
+
+/// Calls that have no order by themselves, and why, in words.
+pub(crate) struct Proof {
+    /// The calls, as indices.
+    pub(crate) calls: Vec<usize>,
+    /// What is wrong with them: the beginning of a sentence.
+    pub(crate) why: String,
+}
+
+impl Proof {
+    fn new(calls: impl IntoIterator<Item = usize>, why: impl Into<String>) -> Proof {
+        let mut calls: Vec<usize> = calls.into_iter().collect();
+        calls.sort_unstable();
+        calls.dedup();
+        Proof { calls, why: why.into() }
+    }
+
+    /// What a search would come to, by the last return of these calls at the latest.
+    pub(crate) fn outcome<O, R>(&self, entries: &[Entry<O, R>]) -> Option<Outcome> {
+        let ends = self.calls.iter().filter_map(|at| Some((entries[*at].returned.as_ref()?.0, *at)));
+        ends.max().map(|(_, stuck)| Outcome::NotLinearizable { stuck })
+    }
+}
+
+/// In longer histories of locks not every call is tried as a proof's beginning: that takes quadratic time.
+const LONGEST: usize = 4_000;
+
+/// So many calls before the first that is wrong, counted from the start, are looked at for a shorter proof.
+const NEAR: usize = 96;
+
+/// No more calls than this are a short proof.
+const SHORT: usize = 12;
+
+/// After everything else.
+const NEVER: u64 = u64::MAX;
+
+/// Of a register: a read of what nobody wrote, or of what had been replaced; more cas than the value that
+/// they found was ever there. The one that is over first. O(n log n).
+pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
+    let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
+    let sets = |at: usize| match (&entries[at].op, &entries[at].returned) {
+        (RegisterOp::Write(value), _) => Some(*value),
+        (RegisterOp::Cas { .. }, Some((_, RegisterRet::Mismatch))) => None,
+        (RegisterOp::Cas { to, .. }, _) => Some(*to),
+        (RegisterOp::Read, _) => None,
+    };
+    let saw = |at: usize| match (&entries[at].op, &entries[at].returned) {
+        (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => Some(*value),
+        (RegisterOp::Cas { from, .. }, Some((_, RegisterRet::Done))) => Some(*from),
+        _ => None,
+    };
+    let mut setters: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    let mut changes: Vec<(u64, usize, u32)> = Vec::new();
+    let mut looks: Vec<(u64, usize, u32)> = Vec::new();
+    // Successful cas that replaced a value.
+    let mut taken: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    for at in 0..entries.len() {
+        if let Some(value) = sets(at) {
+            setters.entry(value).or_default().push(at);
+            changes.extend((end(at) != NEVER).then_some((end(at), at, value)));
+        }
+        if let Some(value) = saw(at) {
+            looks.push((end(at), at, value));
+            if sets(at).is_some_and(|to| to != value) {
+                taken.entry(value).or_default().push(at);
+            }
+        }
+    }
+    changes.sort_unstable();
+    looks.sort_unstable();
+    // Of the changes that were over by a moment, the two that began last and set different values.
+    let mut latest: Vec<[Option<(u64, usize, u32)>; 2]> = Vec::with_capacity(changes.len());
+    for (_, at, value) in &changes {
+        let this = Some((entries[*at].invoked, *at, *value));
+        let [first, second] = latest.last().copied().unwrap_or_default();
+        latest.push(match first {
+            Some((.., known)) if known == *value => [first.max(this), second],
+            _ if this > first => [this, first],
+            _ => [first, second.max(this)],
+        });
+    }
+    // For each value and each invocation that sets it: the two setters so far that return last.
+    let running = |setters: &[usize]| {
+        let mut setters = setters.to_vec();
+        setters.sort_by_key(|at| entries[*at].invoked);
+        let mut last = [None; 2];
+        let add = |at: usize| {
+            let this = Some((end(at), at));
+            last = [last[0].max(this), last[1].max(last[0].min(this))];
+            (entries[at].invoked, last)
+        };
+        setters.into_iter().map(add).collect::<Vec<_>>()
+    };
+    let last_setters: BTreeMap<u32, _> = setters.iter().map(|(value, setters)| (*value, running(setters))).collect();
+    let replaced = |(_, at, value): &(u64, usize, u32)| {
+        let by =
+            last_setters.get(value).and_then(|by| by[..by.partition_point(|(invoked, _)| *invoked <= end(*at))].last());
+        let source =
+            by.and_then(|(_, last)| last.iter().flatten().map(|(_, setter)| *setter).find(|setter| setter != at));
+        let set = match source {
+            Some(source) => end(source),
+            None if *value == NIL => 0,
+            None => return Some(Proof::new([*at], "a value was found that nobody had written")),
+        };
+        let over = changes.partition_point(|(ended, ..)| *ended < entries[*at].invoked);
+        let last = latest.get(over.checked_sub(1)?)?;
+        let (began, change, _) = last.iter().flatten().find(|(.., other)| other != value)?;
+        let after = set != NEVER && (source.is_none() || *began > set);
+        after.then(|| {
+            Proof::new(source.into_iter().chain([*change, *at]), "a value was found that had been replaced before")
+        })
+    };
+    let stale = looks.iter().find_map(|look| Some((look.0, replaced(look)?)));
+    let twice = taken.iter().filter_map(|(value, taken)| {
+        let setters = setters.get(value).map_or(&[][..], Vec::as_slice);
+        let there = setters.len() + usize::from(*value == NIL);
+        let mut taken = taken.clone();
+        taken.sort_by_key(|at| end(*at));
+        taken.truncate(there + 1);
+        let calls = taken.iter().chain(setters).copied();
+        let why = if there == 1 {
+            "a value that was there once was replaced by two cas".to_string()
+        } else {
+            format!("a value that was there {there} times was replaced by {} cas", there + 1)
+        };
+        let proof = Proof::new(calls, why);
+        (taken.len() > there && proof.calls.len() <= SHORT).then(|| (taken.last().map_or(0, |at| end(*at)), proof))
+    });
+    stale.into_iter().chain(twice).min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
+}
+
+/// What a call of a larger object is to one register in it.
+pub(crate) type View = Entry<RegisterOp<u32>, RegisterRet<u32>>;
+
+/// Of an object that is registers side by side, which may be used together: what one of them shows by itself. Calls of the whole
+/// that have an order have one for each register. `views` are the registers that a call touches, and how. The first proof
+/// that is complete counts.
+pub(crate) fn side_by_side<'e, O: 'e, R: 'e>(
+    entries: &'e [Entry<O, R>],
+    views: impl Fn(&'e Entry<O, R>) -> Vec<(u32, View)>,
+) -> Option<Proof> {
+    let mut registers: BTreeMap<u32, (Vec<usize>, Vec<View>)> = BTreeMap::new();
+    for (at, entry) in entries.iter().enumerate() {
+        for (register, view) in views(entry) {
+            let (calls, seen) = registers.entry(register).or_default();
+            calls.push(at);
+            seen.push(view);
+        }
+    }
+    let proofs = registers.into_values().filter_map(|(calls, seen)| {
+        let Proof { calls: found, why } = register(&seen)?;
+        let over = found.iter().filter_map(|at| seen[*at].returned.as_ref()).map(|(end, _)| *end).max();
+        Some((over, Proof::new(found.into_iter().map(|at| calls[at]), why)))
+    });
+    proofs.min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
+}
+
+/// Of a lock that anyone may release: between two moments it was taken at least two times more often than
+/// it can have been released, or released more often than it can have been taken.
+pub(crate) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
+    let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
+    let takes = |at: usize| matches!(entries[at].op, LockOp::Acquire(_));
+    let moments = moments(entries);
+    let since = |from: u64| {
+        // [releases, acquires]: those that surely took effect since, and those that may have.
+        let (mut sure, mut may) = ([0i64; 2], [0i64; 2]);
+        for at in (0..entries.len()).filter(|at| entries[*at].invoked < from && end(*at) >= from) {
+            may[usize::from(takes(at))] += 1;
+        }
+        for (now, returns, at) in moments.iter().filter(|(now, ..)| *now >= from) {
+            let kind = usize::from(takes(*at));
+            match returns {
+                false => may[kind] += 1,
+                true => sure[kind] += i64::from(entries[*at].invoked >= from),
+            }
+            if !returns {
+                continue;
+            }
+            let (taken, given) = (sure[1] - may[0], sure[0] - may[1]);
+            // At first it is free, so that nothing can be given back.
+            let least_given = if from == 0 { 1 } else { 2 };
+            if taken >= 2 || given >= least_given {
+                let size = (sure[usize::from(taken >= 2)] + may[usize::from(taken < 2)]) as usize;
+                return Some((size, from, *now, taken >= 2));
+            }
+        }
+        None
+    };
+    let whole = since(0);
+    let (until, most) = if entries.len() > LONGEST { (whole?.2, NEAR) } else { (NEVER, LONGEST) };
+    let starts = moments.iter().rev().filter(|(from, returns, _)| !returns && *from < until).take(most);
+    let (_, from, to, taken) = starts.filter_map(|(from, ..)| since(*from)).chain(whole).min()?;
+    let of = |at: &usize| match takes(*at) == taken {
+        true => entries[*at].invoked >= from && end(*at) <= to,
+        false => entries[*at].invoked <= to && end(*at) >= from,
+    };
+    let calls: Vec<usize> = (0..entries.len()).filter(of).collect();
+    let (acquires, releases) =
+        (calls.iter().filter(|at| takes(**at)).count(), calls.iter().filter(|at| !takes(**at)).count());
+    let times = |n: usize| if n == 1 { "once".to_string() } else { format!("{n} times") };
+    let did = |what: &str, n: usize| match n {
+        0 => format!("not {what}"),
+        n => format!("{what} at most {}", times(n)),
+    };
+    let why = if taken {
+        format!("the lock was acquired {} and {} meanwhile", times(acquires), did("released", releases))
+    } else {
+        format!("the lock was released {} and {} meanwhile", times(releases), did("acquired", acquires))
+    };
+    Some(Proof::new(calls, why))
+}
+
+/// Of a counter: a read beyond what can have been added since it began, or since an earlier read. O(n log n).
+pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
+    let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
+    let count = |at: usize| match &entries[at].returned {
+        Some((end, CounterRet::Count(count))) => Some((*end, at, *count)),
+        _ => None,
+    };
+    let mut reads: Vec<(u64, usize, i128)> = (0..entries.len()).filter_map(count).collect();
+    reads.sort_unstable();
+    let between = |first: Option<&(u64, usize, i128)>, last: &(u64, usize, i128), among: &[usize]| {
+        let (from_sure, from_may, base) =
+            first.map_or((0, 0, 0), |(end, at, count)| (*end, entries[*at].invoked, *count));
+        let (to_sure, to_may) = (entries[last.1].invoked, last.0);
+        let (mut low, mut high) = (base, base);
+        let mut adds = Vec::new();
+        for (at, entry) in among.iter().map(|at| (*at, &entries[*at])) {
+            let CounterOp::Add(amount) = entry.op else { continue };
+            let amount = i128::from(amount);
+            let sure = (first.is_none() || entry.invoked > from_sure) && end(at) < to_sure;
+            let may = entry.invoked <= to_may && (first.is_none() || end(at) >= from_may);
+            adds.extend((sure || may).then_some(at));
+            low += if amount > 0 {
+                if sure { amount } else { 0 }
+            } else if may {
+                amount
+            } else {
+                0
+            };
+            high += if amount < 0 {
+                if sure { amount } else { 0 }
+            } else if may {
+                amount
+            } else {
+                0
+            };
+        }
+        if (low..=high).contains(&last.2) {
+            return None;
+        }
+        let can = if low == high { low.to_string() } else { format!("{low} to {high}") };
+        let since = first.map_or(String::new(), |(.., count)| format!(" after {count} had been read"));
+        let why = format!("{} was read{since} where {can} was possible", last.2);
+        Some(Proof::new(first.map(|(_, at, _)| *at).into_iter().chain(adds).chain([last.1]), why))
+    };
+    let last = first_miscount(entries).and_then(|wrong| reads.iter().position(|read| read.1 == wrong));
+    let mut among: Vec<usize> = (0..entries.len()).collect();
+    let whole = last.and_then(|at| between(None, &reads[at], &among));
+    let until = last.map_or(reads.len(), |at| at + 1);
+    let near = &reads[until.saturating_sub(NEAR)..until];
+    let (from, to) = (near.iter().map(|read| entries[read.1].invoked).min()?, near.last()?.0);
+    among.retain(|at| end(*at) >= from && entries[*at].invoked <= to);
+    let shorter = near.iter().rev().take(NEAR / 2).flat_map(|read| {
+        let before = near.iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(SHORT);
+        before.filter_map(|first| between(Some(first), read, &among))
+    });
+    whole.into_iter().chain(shorter).min_by_key(|proof| proof.calls.len())
+}
+
+/// The first read to return that is beyond what can have been added since the start.
+fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
+    // Sums of what is added and of what is taken away: by calls that have begun, and by those that are over.
+    let (mut begun, mut over) = ([0i128; 2], [0i128; 2]);
+    let mut sure_at_call = BTreeMap::new();
+    for (_, returns, at) in moments(entries) {
+        match (entries[at].op, returns, entries[at].returned) {
+            (CounterOp::Add(amount), false, _) => begun[usize::from(amount < 0)] += i128::from(amount),
+            (CounterOp::Add(amount), true, _) => over[usize::from(amount < 0)] += i128::from(amount),
+            (_, true, Some((_, CounterRet::Count(count)))) => {
+                let [added, taken]: [i128; 2] = sure_at_call.remove(&at)?;
+                if !(added + begun[1]..=begun[0] + taken).contains(&count) {
+                    return Some(at);
+                }
+            }
+            _ => _ = sure_at_call.insert(at, over),
+        }
+    }
+    None
+}
+
+/// All invocations and returns, in order: when, whether it is a return, and of which call.
+fn moments<O, R>(entries: &[Entry<O, R>]) -> Vec<(u64, bool, usize)> {
+    let mut moments = Vec::with_capacity(entries.len() * 2);
+    for (at, entry) in entries.iter().enumerate() {
+        moments.push((entry.invoked, false, at));
+        moments.extend(entry.returned.as_ref().map(|(end, _)| (*end, true, at)));
+    }
+    moments.sort_unstable();
+    moments
+}

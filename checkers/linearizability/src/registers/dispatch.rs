@@ -1,0 +1,49 @@
+//! Chooses the register checker that gives the best explanation for a history.
+
+use duress_checker_api::initial::INITIAL;
+use duress_checker_api::{Initial, Judge, RegisterOp, Report, Run, Settings};
+use duress_core::plugin::{Opt, Opts};
+
+use crate::checker::Linearizable;
+use crate::initial::begun;
+use crate::object::Object;
+use crate::objects::register::Registers;
+
+/// Judges registers, each history in the way that tells most of it.
+pub(crate) struct Judged(pub Registers);
+
+impl Judge for Judged {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn about(&self) -> &'static str {
+        self.0.about()
+    }
+
+    fn heeds(&self, _: &Initial) -> bool {
+        true
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        &[INITIAL]
+    }
+
+    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+        begun(Box::new(Judged(self.0)), options)
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let known = |op| match RegisterOp::of(op) {
+            Some(RegisterOp::Cas { .. }) => self.0.cas,
+            found => found.is_some(),
+        };
+        // What has no meaning is told in the words that all models share.
+        let unknown = settings.initial == Initial::Any;
+        if run.foreign || unknown || !run.operations.iter().all(|operation| known(&operation.op)) {
+            return Linearizable(self.0).judge(run, settings);
+        }
+        let report = super::Linearizable::default().judge(run, settings);
+        Report { checker: self.name().into(), ..report }
+    }
+}

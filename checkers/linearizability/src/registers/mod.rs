@@ -1,0 +1,149 @@
+//! Linearizability of registers.
+//!
+//! [`Linearizable`] checks the registers of a Duress run, and explains a violation with a timeline of clients, nodes
+//! and faults.
+
+mod certify;
+pub(crate) mod dispatch;
+mod explain;
+mod history;
+mod packed;
+mod shrink;
+mod timeline;
+
+use duress_checker_api::initial::INITIAL;
+use duress_checker_api::{
+    Class, DeadEnd, Deadline, Initial, Judge, Report, Run, Settings, Verdict, coverage, nil_reads, text,
+};
+use duress_core::plugin::{Opt, Opts};
+
+use self::history::KeyHistory;
+use crate::engine;
+use crate::initial::begun;
+use crate::models::register::Register;
+use crate::objects::register::Registers;
+use crate::pipeline::{self, Answer, Checked, Counterexample, Limits, Partitions, Wording};
+use crate::search::dead_ends::dead_ends;
+
+pub use self::packed::{Long, plain, told};
+
+/// Checks that every register is linearizable.
+#[derive(Clone, Debug, Default)]
+pub struct Linearizable {
+    /// What a register holds before the first operation. By default nothing.
+    pub model: Register,
+}
+
+impl Judge for Linearizable {
+    fn name(&self) -> &'static str {
+        "linearizable"
+    }
+
+    fn about(&self) -> &'static str {
+        "registers, one per key, nil at first: read, write v, cas [from to]; told with clients, nodes and faults"
+    }
+
+    fn heeds(&self, _: &Initial) -> bool {
+        true
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        &[INITIAL]
+    }
+
+    fn with(&self, options: &Opts) -> Option<Box<dyn Judge>> {
+        begun(Box::new(Linearizable::default()), options)
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        if settings.initial == Initial::Any {
+            let registers = Registers { cas: true };
+            return Report { checker: self.name().into(), ..dispatch::Judged(registers).judge(run, settings) };
+        }
+        let deadline = Deadline::after(settings.budget.time);
+        let history::Registers { keys, strange, unfit } = history::by_key(run, &self.model, &settings.initial);
+        let partitions = RunRegisters { run, keys: &keys };
+        let Checked { mut report, totals, invalid, .. } =
+            pipeline::check(self.name(), &partitions, Wording::Registers, run.shows_something(), deadline, settings);
+        if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
+            if strange > 0 {
+                let summary =
+                    format!("{} came back with results of the wrong type.", text::count(strange, "operation"));
+                report = Report::unknown(self.name(), Class::Inconclusive, summary);
+            } else if let (n, Some(first)) = unfit {
+                let summary = text::unfit("registers", n, &run.operations[first]);
+                report = Report::unknown(self.name(), Class::Inconclusive, summary);
+            }
+        }
+        nil_reads::account(run, &mut report);
+        report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + strange + unfit.0);
+        report.figure("registers", keys.len() as f64);
+        report.figure("operations", totals.completed as f64);
+        report.figure("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);
+        report.figure("invalid_registers", invalid.len() as f64);
+        report.figure("undecided_registers", totals.undecided.len() as f64);
+        report
+    }
+}
+
+/// The registers of a run, one per partition.
+struct RunRegisters<'r> {
+    run: &'r Run<'r>,
+    keys: &'r [KeyHistory<'r>],
+}
+
+impl Partitions for RunRegisters<'_> {
+    fn count(&self) -> usize {
+        self.keys.len()
+    }
+
+    fn name(&self, partition: usize) -> String {
+        self.keys[partition].key.to_string()
+    }
+
+    fn size(&self, partition: usize) -> (usize, usize) {
+        (self.keys[partition].entries.len(), self.keys[partition].completed())
+    }
+
+    fn search(&self, partition: usize, Limits { deadline, memory, certify }: Limits) -> (Answer, bool) {
+        let KeyHistory { initial, entries, .. } = &self.keys[partition];
+        let outcome = engine::search_until(*initial, entries, deadline, memory, certify);
+        (Answer::of(outcome, certify, |order| crate::search::certify::flaw(Register(*initial), entries, order)), false)
+    }
+
+    fn returned_at(&self, partition: usize, call: usize) -> Option<u64> {
+        self.keys[partition].entries[call].returned.as_ref().map(|(at, _)| *at)
+    }
+
+    fn explain(
+        &self,
+        partition: usize,
+        answer: &Answer,
+        Limits { deadline, memory, certify }: Limits,
+    ) -> Counterexample {
+        let history = &self.keys[partition];
+        let Answer::Invalid { stuck: Some(stuck), .. } = answer else {
+            unreachable!("registers have no monitor, so a search found the violation")
+        };
+        let window = shrink::smallest(history, *stuck, deadline, memory);
+        let verify = || {
+            let entries: Vec<_> = window.members.iter().map(|member| history.entry(member)).collect();
+            certify::has_order(history.initial, &entries, deadline, memory)
+        };
+        let explain::Story { sentence, lines } = explain::tell(self.run, history, &window);
+        let mut operations: Vec<usize> = window.members.iter().map(|member| history.operations[member.entry]).collect();
+        operations.sort_unstable();
+        let has_order = certify.then(verify).flatten();
+        Counterexample { sentence, lines, operations, orders: orders(history, &window), has_order }
+    }
+}
+
+/// The orders that there could be of a window's operations.
+fn orders(history: &KeyHistory<'_>, window: &shrink::Window) -> Vec<DeadEnd> {
+    let entries: Vec<_> = window.members.iter().map(|member| history.entry(member)).collect();
+    let held =
+        |state: Register<u32>, _: &_| Some(format!("{} holds {}", history.key, history.values[state.0 as usize]));
+    let found = dead_ends(Register(history.initial), &entries, held);
+    let name = |at: usize| window.members.get(at).map(|member| history.operations[member.entry]);
+    found.into_iter().filter_map(|one| one.renamed(name)).collect()
+}

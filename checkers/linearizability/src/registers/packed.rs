@@ -1,0 +1,93 @@
+//! Checks long register histories in packed form.
+
+use duress_checker_api::nil_reads::Reads;
+use duress_checker_api::{Initial, Judge, Report, Run, Settings, coverage, text};
+use duress_core::history::packed::{Numbers, Part, Plain};
+use duress_core::history::registers::{Action, History, PENDING};
+use duress_core::history::{Function, NilRead};
+
+use crate::checker::Linearizable;
+use crate::engine;
+use crate::object::Object;
+use crate::objects::register::Registers;
+use crate::pipeline::{Totals, Wording};
+use crate::search::Outcome;
+
+/// What the numbers of a long history say of it.
+pub enum Long {
+    /// It is valid, or the budget is spent: the report that the judge of that name gives of the same history, but that
+    /// it names no keys.
+    Told(Box<Report>),
+    /// The registers with these numbers are not linearizable. Why is [told](told) by their operations.
+    Invalid(Vec<u32>),
+}
+
+/// Judges a long history by the model of a name, if it is one of these. Whatever else there is to say needs more than the
+/// numbers.
+pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
+    let cas = plain.examples.operations.iter().any(|operation| operation.op.f == Function::Cas);
+    let judges = name == Registers { cas: true }.name() || (name == Registers { cas: false }.name() && !cas);
+    if !judges || settings.certify || settings.initial != Initial::Usual {
+        return None;
+    }
+    let Numbers::Registers(history) = &plain.history else { return None };
+    let answers = engine::check(history, &settings.budget, false);
+    let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
+    let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
+    if !invalid.is_empty() {
+        return Some(Long::Invalid(invalid));
+    }
+    let completed = answers.iter().map(|answer| answer.completed).sum();
+    let undecided = answers.iter().filter_map(|answer| match answer.outcome {
+        Outcome::Unknown { valid_up_to, limit } => Some((limit, answer.completed.saturating_sub(valid_up_to))),
+        _ => None,
+    });
+    let observed = history.operations.iter().any(|call| call.returned != PENDING && call.action.needs().is_some());
+    let is_blank = |action| matches!(action, Action::Read(value) | Action::Write(value) if value == history.initial);
+    let observed = observed && !history.operations.iter().all(|call| is_blank(call.action));
+    let totals = Totals { partitions: plain.parts, completed, undecided: undecided.collect(), observed };
+    let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
+    figures(&mut report, plain, history, completed);
+    Some(Long::Told(Box::new(report)))
+}
+
+/// Tells what is wrong with some registers of a long history, whose operations are given, as the judge of that name tells it of
+/// all. `invalid` is how many they are.
+pub fn told(name: &str, part: &Part, plain: &Plain, invalid: usize, settings: &Settings) -> Report {
+    let run = Run { besides: plain.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
+    let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).judge(&run, settings);
+    if report.gave_up() {
+        // The engine has already found the violation; only finding it again for the explanation failed.
+        let summary = format!("{invalid} of {} not linearizable.", text::count(plain.parts, "part"));
+        report = Report::invalid(name, summary);
+        report.explanation.push("The budget ran out before a counterexample was found.".into());
+    }
+    let number = |at: usize| part.numbers.get(at).copied();
+    report.core = report.core.into_iter().filter_map(number).collect();
+    report.orders = report.orders.into_iter().filter_map(|one| one.renamed(number)).collect();
+    if let Numbers::Registers(history) = &plain.history {
+        let completed = history.operations.iter().filter(|operation| operation.returned != PENDING).count();
+        figures(&mut report, plain, history, completed);
+    }
+    report
+}
+
+fn figures(report: &mut Report, plain: &Plain, history: &History, completed: usize) {
+    if plain.examples.conventions.nil_read == NilRead::Unknown {
+        // A successful operation is missing from the compact history only if it read nil.
+        let returned = history.operations.iter().filter(|call| call.returned != PENDING);
+        let succeeded = returned.clone().filter(|call| !matches!(call.action, Action::Differs(_))).count();
+        let used = returned.filter(|call| matches!(call.action, Action::Read(_))).count();
+        Reads { used, discarded: plain.operations[1].saturating_sub(succeeded) }.account(report);
+    }
+    if report.verdict != duress_checker_api::Verdict::Unknown {
+        // The report may be about the invalid registers only; the others were checked too.
+        report.cover(coverage::OPERATIONS, completed, completed);
+    }
+    report.cover_operations(completed);
+    report.figure("parts", plain.parts as f64);
+    report.figure("parts_monitored", 0.0);
+    report.figure("operations", completed as f64);
+    report.figure("indeterminate", (history.operations.len() - completed) as f64);
+    report.figure("without_information", plain.silent as f64);
+}

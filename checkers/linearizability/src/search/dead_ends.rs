@@ -1,0 +1,119 @@
+//! The orders of a few operations that have none: how far each gets, and what is impossible then.
+//!
+//! Whoever doubts a verdict wants to see that no order was forgotten. So this tries them all, without any of
+//! the searches' short cuts, and only where operations are few.
+
+use std::collections::HashSet;
+use std::hash::Hash;
+
+use duress_checker_api::DeadEnd;
+
+use super::entry::Entry;
+use super::spec::SequentialSpec;
+
+/// Of more operations nobody reads the orders.
+const MOST: usize = 12;
+
+/// So many dead ends are told, the longest first.
+const TOLD: usize = 8;
+
+/// So many steps are tried.
+const STEPS: usize = 1 << 16;
+
+/// All ways on which operations get stuck, by what each ends in; only one of several orders that lead to the
+/// same. Empty if there is an order after all, and if there are too many to tell. `instead` is given the state in
+/// which an operation is impossible.
+///
+/// Exponential in the number of entries, which is bounded.
+pub(crate) fn dead_ends<S>(
+    initial: S,
+    entries: &[Entry<S::Op, S::Ret>],
+    mut instead: impl FnMut(S, &S::Op) -> Option<String>,
+) -> Vec<DeadEnd>
+where
+    S: SequentialSpec + Clone + Eq + Hash,
+{
+    if entries.len() > MOST {
+        return Vec::new();
+    }
+    let mut seen = HashSet::new();
+    let mut found: Vec<DeadEnd> = Vec::new();
+    let mut open = vec![(initial, Vec::new())];
+    let mut steps = 0;
+    while let Some((state, order)) = open.pop() {
+        let left = || (0..entries.len()).filter(|at| !order.contains(at));
+        let ends = left().filter_map(|at| entries[at].returned.as_ref().map(|(end, _)| (*end, at)));
+        let Some((first_end, due)) = ends.min() else { return Vec::new() };
+        let mut further = false;
+        for at in left().filter(|at| entries[*at].invoked <= first_end) {
+            steps += 1;
+            let mut after = state.clone();
+            let fits = match &entries[at].returned {
+                Some((_, ret)) => after.is_valid_step(&entries[at].op, ret),
+                // What may have happened is tried only where it changes something.
+                None => {
+                    after.invoke(&entries[at].op);
+                    after != state
+                }
+            };
+            if fits {
+                further = true;
+                let order: Vec<usize> = order.iter().copied().chain([at]).collect();
+                let mut members = order.clone();
+                members.sort_unstable();
+                if seen.insert((members, after.clone())) {
+                    open.push((after, order));
+                }
+            }
+        }
+        if steps > STEPS {
+            return Vec::new();
+        }
+        if !further {
+            let instead = instead(state, &entries[due].op);
+            found.push(DeadEnd { order, impossible: due, instead });
+        }
+    }
+    found.sort_by(|a, b| b.order.len().cmp(&a.order.len()).then_with(|| a.order.cmp(&b.order)));
+    found.truncate(TOLD);
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::models::register::{Register, RegisterRet};
+    use duress_checker_api::RegisterOp;
+
+    fn entry(
+        op: RegisterOp<u32>,
+        from: u64,
+        to: u64,
+        ret: RegisterRet<u32>,
+    ) -> Entry<RegisterOp<u32>, RegisterRet<u32>> {
+        Entry { op, invoked: from, returned: Some((to, ret)), passive: false }
+    }
+
+    #[test]
+    fn every_order_is_told_with_what_is_impossible() {
+        let entries = [
+            entry(RegisterOp::Write(1), 0, 3, RegisterRet::Done),
+            entry(RegisterOp::Write(2), 1, 2, RegisterRet::Done),
+            entry(RegisterOp::Read, 4, 5, RegisterRet::Value(1)),
+            entry(RegisterOp::Read, 6, 7, RegisterRet::Value(2)),
+        ];
+        let value = |mut state: Register<u32>, op: &_| Some(format!("{:?}", state.invoke(op)));
+        let found = dead_ends(Register(0), &entries, value);
+        let told: Vec<_> = found.iter().map(|one| (&one.order[..], one.impossible, one.instead.as_deref())).collect();
+        assert_eq!(told, [(&[1, 0, 2][..], 3, Some("Value(1)")), (&[0, 1], 2, Some("Value(2)"))]);
+    }
+
+    #[test]
+    fn what_has_an_order_has_no_dead_ends() {
+        let entries = [
+            entry(RegisterOp::Write(1), 0, 3, RegisterRet::Done),
+            entry(RegisterOp::Read, 1, 2, RegisterRet::Value(0)),
+        ];
+        assert!(dead_ends(Register(0), &entries, |_, _| None).is_empty());
+    }
+}

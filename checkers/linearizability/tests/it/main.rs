@@ -1,0 +1,8 @@
+//! The linearizability checkers against naive oracles, other implementations and snapshots.
+
+mod cases;
+mod engine;
+mod long_histories;
+mod models;
+mod online_memory;
+mod search;

@@ -1,0 +1,116 @@
+//! Requests and injectable anomalies for queues, stacks, priority queues, deques and bags.
+
+use duress_core::history::{Function, Value};
+use duress_linearizability::models::containers::{self, Container, ContainerOp, ContainerRet};
+
+use super::other;
+use crate::Named;
+use crate::client::{Draws, FOREIGN, Sample, Written};
+use crate::proof::{self, First, Ops};
+
+pub(super) struct Containers(pub(super) containers::Discipline);
+
+impl Sample for Containers {
+    type Spec = Container;
+
+    fn model(&self) -> &'static str {
+        match self.0 {
+            containers::Discipline::Queue => "queue",
+            containers::Discipline::Stack => "stack",
+            containers::Discipline::Priority => "priority-queue",
+            containers::Discipline::Greatest => "max-priority-queue",
+            containers::Discipline::Deque => "deque",
+            containers::Discipline::Bag => "bag",
+        }
+    }
+
+    fn anomalies(&self) -> &'static [Named] {
+        &[
+            ("reordered", "an element is taken though another was to come first"),
+            ("duplicate", "an element is taken and stays inside"),
+            ("lost-element", "an element that was confirmed to be put in is not inside"),
+            ("false-empty", "nothing is taken though something is inside"),
+            ("phantom", "an element is taken that nobody put in"),
+        ]
+    }
+
+    fn initial(&self) -> Container {
+        Container::new(self.0)
+    }
+
+    fn draw(&self, draws: &Draws, _: u64, _: u32, state: &Container) -> ContainerOp {
+        // As many go in as come out, and not too many are inside.
+        let inserts = if state.items().len() > 1_000 { 4 } else { 8 };
+        if draws.below(1, 16) < inserts {
+            // In no order, so that the smallest isn't always the first.
+            let ordered = self.0 == containers::Discipline::Priority && draws.unique();
+            let spread = if ordered { draws.below(2, 1 << 20) as i64 } else { 0 };
+            let unique = spread << 20 | draws.value() & 0xf_ffff;
+            ContainerOp::Insert(if spread == 0 { draws.value() } else { unique })
+        } else {
+            ContainerOp::Remove
+        }
+    }
+
+    fn write(&self, op: &ContainerOp, ret: Option<&ContainerRet>) -> Written {
+        let taken = match ret {
+            Some(ContainerRet::Taken(Some(item))) => Value::Int(*item),
+            _ => Value::Nil,
+        };
+        match (op, self.0) {
+            (ContainerOp::Insert(item), discipline) => {
+                let function = match discipline {
+                    containers::Discipline::Queue => Function::Enqueue,
+                    containers::Discipline::Stack => other("push"),
+                    containers::Discipline::Priority | containers::Discipline::Greatest => other("insert"),
+                    containers::Discipline::Deque => other("push-back"),
+                    containers::Discipline::Bag => Function::Add,
+                };
+                Written::new(function, Value::Int(*item), Value::Int(*item))
+            }
+            (_, containers::Discipline::Queue) => Written::new(Function::Dequeue, Value::Nil, taken),
+            (_, containers::Discipline::Stack) => Written::new(other("pop"), Value::Nil, taken),
+            (_, containers::Discipline::Priority) => Written::new(other("extract-min"), Value::Nil, taken),
+            (_, containers::Discipline::Greatest) => Written::new(other("extract-max"), Value::Nil, taken),
+            (_, containers::Discipline::Deque) => Written::new(other("pop-front"), Value::Nil, taken),
+            (_, containers::Discipline::Bag) => Written::new(other("take"), Value::Nil, taken),
+        }
+    }
+
+    fn deviate(
+        &self,
+        anomaly: &str,
+        state: &mut Container,
+        _: Option<&Container>,
+        op: &ContainerOp,
+    ) -> Option<ContainerRet> {
+        let items = state.items().len();
+        let (next, second) = match self.0 {
+            containers::Discipline::Stack => (items.checked_sub(1), items.checked_sub(2)),
+            _ => (Some(0), Some(1)),
+        };
+        match (anomaly, op) {
+            ("lost-element", ContainerOp::Insert(_)) => Some(ContainerRet::Done),
+            ("reordered", ContainerOp::Remove) if items > 1 => {
+                second.and_then(|at| state.take(at)).map(|item| ContainerRet::Taken(Some(item)))
+            }
+            ("duplicate", ContainerOp::Remove) if items > 0 => {
+                let item = next.and_then(|at| state.items().get(at).copied())?;
+                Some(ContainerRet::Taken(Some(item)))
+            }
+            ("false-empty", ContainerOp::Remove) if items > 0 => Some(ContainerRet::Taken(None)),
+            ("phantom", ContainerOp::Remove) => Some(ContainerRet::Taken(Some(FOREIGN + 1))),
+            _ => None,
+        }
+    }
+
+    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+        let first = match self.0 {
+            containers::Discipline::Queue | containers::Discipline::Deque => First::Earlier,
+            containers::Discipline::Stack => First::Later,
+            containers::Discipline::Priority => First::Smaller,
+            containers::Discipline::Greatest | containers::Discipline::Bag => return anomaly == "phantom",
+        };
+        anomaly == "phantom" || proof::misplaced(ops, planted, first)
+    }
+}

@@ -1,0 +1,67 @@
+//! Requests and injectable anomalies for counters.
+
+use duress_core::history::{Function, Value};
+use duress_linearizability::models::counter::{Counter, CounterOp, CounterRet};
+
+use super::STALE;
+use crate::Named;
+use crate::client::{Draws, FOREIGN, Sample, Written};
+use crate::proof::{self, Ops};
+
+pub(super) struct Counters;
+
+impl Sample for Counters {
+    type Spec = Counter;
+
+    fn model(&self) -> &'static str {
+        "counter"
+    }
+
+    fn anomalies(&self) -> &'static [Named] {
+        &[("lost-update", "a confirmed add has no effect"), STALE, ("phantom", "a count that nobody added up to")]
+    }
+
+    fn initial(&self) -> Counter {
+        Counter::default()
+    }
+
+    fn draw(&self, draws: &Draws, _: u64, _: u32, _: &Counter) -> CounterOp {
+        if draws.below(1, 3) == 0 { CounterOp::Add(draws.below(2, 9) as i64 + 1) } else { CounterOp::Read }
+    }
+
+    fn write(&self, op: &CounterOp, ret: Option<&CounterRet>) -> Written {
+        let count = match ret {
+            Some(CounterRet::Count(count)) => Value::Int(i64::try_from(*count).unwrap_or(i64::MAX)),
+            _ => Value::Nil,
+        };
+        match op {
+            CounterOp::Add(amount) => Written::new(Function::Add, Value::Int(*amount), Value::Int(*amount)),
+            CounterOp::Read | CounterOp::Forget => Written::new(Function::Read, Value::Nil, count),
+        }
+    }
+
+    fn deviate(
+        &self,
+        anomaly: &str,
+        state: &mut Counter,
+        older: Option<&Counter>,
+        op: &CounterOp,
+    ) -> Option<CounterRet> {
+        match (anomaly, op) {
+            ("lost-update", CounterOp::Add(_)) => Some(CounterRet::Done),
+            ("stale-read", CounterOp::Read) => {
+                older.filter(|older| *older != state).map(|older| CounterRet::Count(older.0))
+            }
+            ("phantom", CounterOp::Read) => Some(CounterRet::Count(FOREIGN.into())),
+            _ => None,
+        }
+    }
+
+    fn proves(&self, _: &str, ops: &Ops<'_>, planted: usize) -> bool {
+        proof::miscounted(ops, planted)
+    }
+
+    fn needs_unique(&self, _: &str) -> bool {
+        false
+    }
+}

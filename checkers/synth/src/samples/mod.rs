@@ -1,0 +1,56 @@
+//! What clients ask of each model's object, and how it can go wrong.
+
+mod containers;
+mod counter;
+mod kv;
+mod locks;
+mod log;
+mod registers;
+mod set;
+
+use duress_core::history::{Function, Value};
+use duress_linearizability::models;
+
+use self::containers::Containers;
+use self::counter::Counters;
+use self::kv::KeyValue;
+use self::locks::Locks;
+use self::log::Logs;
+use self::registers::{MultiRegisters, Registers};
+use self::set::Sets;
+use crate::Named;
+use crate::client::Maker;
+
+/// Every sample, in the order of [`duress_linearizability::all`].
+pub(crate) const ALL: &[&dyn Maker] = &[
+    &Registers { cas: false },
+    &Registers { cas: true },
+    &MultiRegisters,
+    &Locks(models::locks::Discipline::Anyone),
+    &Locks(models::locks::Discipline::Holder),
+    &Locks(models::locks::Discipline::Reentrant),
+    &Locks(models::locks::Discipline::Fenced),
+    &Counters,
+    &Sets,
+    &Containers(models::containers::Discipline::Queue),
+    &Containers(models::containers::Discipline::Stack),
+    &Containers(models::containers::Discipline::Priority),
+    &Logs,
+    &KeyValue,
+];
+
+fn other(name: &str) -> Function {
+    Function::Other(name.into())
+}
+
+/// A register's value; zero is nil.
+fn value(number: u32) -> Value {
+    if number == 0 { Value::Nil } else { Value::Int(number.into()) }
+}
+
+/// [`FOREIGN`] as a number of the size that most objects hold.
+const FOREIGN_NUMBER: u32 = u32::MAX - 1;
+
+const STALE: Named = ("stale-read", "a read returns what had been overwritten before");
+const LOST_WRITE: Named = ("lost-write", "a confirmed write has no effect");
+const PHANTOM: Named = ("phantom", "a value is returned that nobody wrote");

@@ -1,0 +1,82 @@
+//! Requests and injectable anomalies for sets.
+
+use std::sync::Arc;
+
+use duress_core::history::{Function, Value};
+use duress_linearizability::models::set::{Set, SetOp, SetRet};
+
+use super::{FOREIGN_NUMBER, STALE, other};
+use crate::Named;
+use crate::client::{Draws, Sample, Written};
+use crate::proof::{self, Ops};
+
+pub(super) struct Sets;
+
+/// Sets larger than this are not read as a whole, nor those of so many operations.
+pub(super) const READ_WHOLE: usize = 64;
+const SMALL: u32 = 10_000;
+
+impl Sample for Sets {
+    type Spec = Set;
+
+    fn model(&self) -> &'static str {
+        "set"
+    }
+
+    fn anomalies(&self) -> &'static [Named] {
+        &[("lost-add", "a confirmed add has no effect"), STALE, ("phantom", "an element is seen that nobody added")]
+    }
+
+    fn initial(&self) -> Set {
+        Set::default()
+    }
+
+    fn draw(&self, draws: &Draws, _: u64, _: u32, state: &Set) -> SetOp {
+        let element = draws.value() as u32;
+        let known = state.0.iter().nth(draws.below(2, state.0.len().min(READ_WHOLE) as u64) as usize).copied();
+        match draws.below(1, 8) {
+            0..=2 => SetOp::Add(element),
+            3 if state.0.len() > 8 => SetOp::Remove(known.unwrap_or(element)),
+            // A large set is never read as a whole, not even while it is small.
+            7 if draws.operations <= SMALL && state.0.len() < READ_WHOLE && draws.below(3, 3) == 0 => SetOp::Read,
+            _ => SetOp::Contains(known.unwrap_or(element)),
+        }
+    }
+
+    fn write(&self, op: &SetOp, ret: Option<&SetRet>) -> Written {
+        let result = match ret {
+            Some(SetRet::Holds(holds)) => Value::Bool(*holds),
+            Some(SetRet::Changed(changed)) => Value::Bool(*changed),
+            Some(SetRet::Elements(elements)) => Value::Set(elements.iter().map(|e| Value::Int((*e).into())).collect()),
+            _ => Value::Nil,
+        };
+        let element = |element: &u32| Value::Int((*element).into());
+        match op {
+            SetOp::Add(e) => Written::new(Function::Add, element(e), element(e)),
+            SetOp::Remove(e) => Written::new(other("remove"), element(e), result),
+            SetOp::Contains(e) => Written::new(other("contains"), element(e), result),
+            SetOp::Read | SetOp::Forget => Written::new(Function::Read, Value::Nil, result),
+        }
+    }
+
+    fn deviate(&self, anomaly: &str, state: &mut Set, older: Option<&Set>, op: &SetOp) -> Option<SetRet> {
+        use duress_linearizability::search::SequentialSpec as _;
+        match (anomaly, op) {
+            ("lost-add", SetOp::Add(element)) if !state.0.contains(element) => Some(SetRet::Done),
+            ("stale-read", SetOp::Contains(_) | SetOp::Read) => {
+                let then = older?.clone().invoke(op);
+                (then != state.clone().invoke(op)).then_some(then)
+            }
+            ("phantom", SetOp::Read) => {
+                let mut elements = state.0.clone();
+                elements.insert(FOREIGN_NUMBER);
+                Some(SetRet::Elements(Arc::new(elements)))
+            }
+            _ => None,
+        }
+    }
+
+    fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool {
+        anomaly == "phantom" || proof::wrong_element(ops, planted)
+    }
+}
