@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use duress_workloads::Small;
+use duress_workload_api::Small;
 
 /// The bounds of an exploration. What it says of a configuration holds up to them, and no
 /// further: print them with the result.

@@ -6,7 +6,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
-use duress_workloads::Small;
+use duress_workload_api::Small;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::bounds::Bounds;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_target_api::{NodeId, Pace, RequestId};
-use duress_workloads::Small;
+use duress_workload_api::Small;
 
 use crate::bounds::Bounds;
 use crate::history::Judged;

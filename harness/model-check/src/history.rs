@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use duress_checkers::{Run, Settings, Span, Verdict};
+use duress_checker_api::{Run, Settings, Span, Verdict};
 use duress_core::history::{Conventions, Function, Moment, Op, Operation, Outcome, Process, Time, Value};
-use duress_workloads::Small;
+use duress_workload_api::Small;
 
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -182,7 +182,7 @@ impl Judged {
 
 #[cfg(test)]
 mod tests {
-    use duress_workloads::named;
+    use duress_standard_workloads::named;
 
     use super::*;
 

@@ -46,7 +46,7 @@ mod state;
 mod transition;
 mod typed;
 
-pub use duress_workloads::Small;
+pub use duress_workload_api::Small;
 
 pub use bounds::Bounds;
 pub use check::{Outcome, Progress, Search, Stopped, check, explore};

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use duress_core::history::Op;
 use duress_target_api::client::{self as machine, Policy};
 use duress_target_api::{Asker, Ended, NodeId, Reply};
-use duress_workloads::client::{Begin, ClientMachine, Leases, Write};
+use duress_workload_api::client::{Begin, ClientMachine, Leases, Write};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;

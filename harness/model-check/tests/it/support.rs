@@ -18,5 +18,5 @@ pub(crate) fn explored(config: Config) -> Box<dyn Nodes> {
 }
 
 pub(crate) fn register() -> Small {
-    duress_workloads::named("register").and_then(|workload| workload.small()).unwrap()
+    duress_standard_workloads::named("register").and_then(|workload| workload.small()).unwrap()
 }

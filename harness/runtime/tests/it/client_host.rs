@@ -4,7 +4,7 @@ use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use duress_checkers::mutex::LockOp;
+use duress_checker_api::LockOp;
 use duress_core::history::{Op, Value};
 use duress_runtime::client_host::{CallOutcome, ClientHostConfig, Command, Completion, run_client_host};
 use duress_runtime::control;
