@@ -1,79 +1,269 @@
-//! A run, phase by phase.
+//! Drives the [`Lifecycle`] on real processes: executes each task and reports how it ended.
 
-use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Header, Phase, Time};
-use duress_deploy_api::{Backend, HostSpec, Options};
+use duress_core::history::{EventKind, Phase};
+use duress_deploy_api::Backend;
+use duress_lifecycle::{Ending, Lifecycle, Milestone, Task, Transition};
 use duress_scheduler::Wake;
-use duress_workloads::Generator;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
-use crate::clients::{Clients, work};
+use crate::clients::{Clients, SharedGenerator, work};
 use crate::cluster::Cluster;
 use crate::error::End;
-use crate::hand::Hands;
+use crate::interactive::Hands;
 use crate::nemesis::Nemesis;
 use crate::probes::Answering::{All, Any};
 use crate::probes::serves;
-use crate::read_back::read_back;
-use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, needs, panics};
+use crate::read_back::{read_back, wait_for_replicas};
+use crate::{Ended, Hand, Plan, Progress, RunError, Stop};
 
-/// How many replies of client hosts may wait for the controller. When the queue is full, the hosts' control
-/// channels are not read until it has room.
-const MAX_QUEUED_REPLIES: usize = 4096;
+/// The pause between two checks of the operation limit.
+const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Carries out a run. Must be called in a process that the back end has
-/// [prepared](Backend::prepare), on a current-thread tokio runtime.
-///
-/// # Errors
-/// When the back end lacks what the plan needs: then nothing was begun. When the harness or the
-/// infrastructure failed: then the history up to then is in its file.
-pub fn run(
-    plan: Plan,
-    backend: &dyn Backend,
-    target: Arc<dyn Target>,
-    generator: Box<dyn Generator>,
-    progress: Progress,
-    stop: Stop,
-) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + '_>> {
-    // In a box, or everything that a run consists of is compiled again by each crate that waits for it.
-    Box::pin(carry_out(plan, backend, target, generator, progress, stop))
+/// A run whose processes have been started.
+pub(crate) struct Driver<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) backend: &'a dyn Backend,
+    pub(crate) lifecycle: Lifecycle<'a>,
+    /// The start of the deployment, which is the lifecycle's time zero.
+    pub(crate) began: Instant,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) clients: Arc<Clients>,
+    pub(crate) nemesis: Arc<Nemesis>,
+    pub(crate) generator: SharedGenerator,
+    /// The control channel of an interactive run. It is closed when the main phase ends.
+    pub(crate) control: Option<Hand>,
+    pub(crate) progress: Progress,
+    pub(crate) stop: Stop,
+    pub(crate) ended: Ended,
 }
 
-async fn carry_out(
-    mut plan: Plan,
-    backend: &dyn Backend,
-    target: Arc<dyn Target>,
-    generator: Box<dyn Generator>,
-    progress: Progress,
-    stop: Stop,
-) -> Result<Ended, RunError> {
-    needs::check(backend, &plan.places, &plan.course.schedule, plan.course.heal_first.is_some())?;
-    let recorder = Recorder::create(&plan.directory.join("history.jsonl"), plan.onlooker.take())?;
-    recorder.record(EventKind::Header(Header {
-        version: Header::VERSION,
-        scenario: plan.course.scenario.clone(),
-        seed: plan.course.seed.0,
-        nodes: plan.course.nodes.clone(),
-        clients: plan.course.clients.clone(),
-        started_unix_ms: std::time::SystemTime::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX)),
-    }));
-    let result = tokio::select! {
-        // First, so that no run comes to its end after a panic.
-        biased;
-        panic = panics::next() => Err(RunError::Harness(format!("a bug in Duress ended the run: it {panic}"))),
-        result = go(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
-        // Nothing that happens from here on would be known. What is up ends with this process.
-        () = recorder.broken() => Err(RunError::Harness("the history's writer has ended".into())),
-    };
-    recorder.finish().map_err(|source| RunError::History { directory: plan.directory.clone(), source })?;
-    result
+/// The slots of the main phase, and the clock and CPU readings at its start.
+struct MainPhase {
+    slots: JoinSet<()>,
+    halt: watch::Sender<bool>,
+    began: Instant,
+    harness_cpu: Duration,
+    clients_cpu: Duration,
+}
+
+impl MainPhase {
+    fn begin(cluster: &Cluster) -> MainPhase {
+        MainPhase {
+            slots: JoinSet::new(),
+            halt: watch::Sender::new(false),
+            harness_cpu: cluster.site.cpu_time(),
+            clients_cpu: cluster.cpu_times().1,
+            began: Instant::now(),
+        }
+    }
+
+    async fn join_slots(&mut self) {
+        while self.slots.join_next().await.is_some() {}
+    }
+}
+
+impl Driver<'_> {
+    /// Runs all phases and shuts the cluster down. `woken` delivers the fault scheduler's timers.
+    pub(crate) async fn run(mut self, woken: mpsc::UnboundedReceiver<Wake>) -> Result<Ended, RunError> {
+        let booted = self.boot().await?;
+        let mut next = self.advance(booted);
+        if let Task::Finish(_) = next.task {
+            self.cluster.stop()?;
+            self.cluster.site.down()?;
+            return Ok(Ended { interrupted: true, ..self.ended });
+        }
+        self.record(next.phase);
+        let mut main = MainPhase::begin(&self.cluster);
+        let follower = tokio::spawn(self.nemesis.clone().follow(woken));
+        let samples = tokio::spawn(self.cluster.clone().sample_disks());
+        let ending = loop {
+            let milestone = self.execute(next.task, &mut main).await?;
+            next = self.advance(milestone);
+            if let Task::Finish(ending) = next.task {
+                break ending;
+            }
+            self.record(next.phase);
+        };
+        self.nemesis.end(follower).await;
+        samples.abort();
+        self.progress.phase(Phase::End);
+        // A history is marked as complete only if no host was lost.
+        self.cluster.site.is_whole()?;
+        self.record(next.phase);
+        self.shut_down(ending)
+    }
+
+    fn advance(&mut self, milestone: Milestone) -> Transition {
+        self.lifecycle.advance(milestone, self.began.elapsed()).expect("every task ends with a milestone of its stage")
+    }
+
+    fn record(&self, phase: Option<Phase>) {
+        if let Some(phase) = phase {
+            self.progress.phase(phase);
+            self.cluster.recorder.record(EventKind::Phase { phase });
+        }
+    }
+
+    /// Waits until the cluster serves, and tests the network and the client. A real cluster that never serves is a
+    /// setup error, not a finding.
+    async fn boot(&mut self) -> Result<Milestone, RunError> {
+        let Driver { plan, began, cluster, clients, nemesis, stop, ended, .. } = self;
+        let ready = async {
+            for node in 0..plan.course.nodes.len() {
+                cluster.wait_ready(node, plan.ready).await?;
+            }
+            Ok::<_, RunError>(())
+        };
+        // A node may be waiting for a later one that has failed to start.
+        let ready = async {
+            tokio::select! {
+                biased;
+                ready = ready => ready,
+                failed = cluster.failed_start() => Err(failed),
+            }
+        };
+        let Some(ready) = unless_stopped(stop, ready).await else { return Ok(Milestone::Interrupted) };
+        ready?;
+        ended.deployed = began.elapsed();
+        // A backend without link faults cannot probe links. There, a broken network fails the probes below.
+        if cluster.site.links().is_ok() {
+            nemesis.check_network().await?;
+        }
+        let nodes: Vec<usize> = (0..plan.course.asked).collect();
+        match unless_stopped(stop, serves(clients, &nodes, plan.ready, Any)).await {
+            None => return Ok(Milestone::Interrupted),
+            Some(false) => {
+                let (last, log) = (clients.last_error(), cluster.client_log(0));
+                return Err(RunError::NeverServed { within: plan.ready, last, end: End::of(&log), log });
+            }
+            Some(true) => ended.serving = began.elapsed(),
+        }
+        if let Some(self_test) = plan.self_test {
+            let Some(tested) = unless_stopped(stop, self_test.run(clients, nodes.len(), plan.ready)).await else {
+                return Ok(Milestone::Interrupted);
+            };
+            tested?;
+        }
+        nemesis.prepare_disks().await?;
+        Ok(Milestone::Serving)
+    }
+
+    async fn execute(&mut self, task: Task, main: &mut MainPhase) -> Result<Milestone, RunError> {
+        let timed_out = Milestone::TimedOut(self.lifecycle.stage());
+        let milestone = match task {
+            Task::RunWorkload => Some(self.run_workload(main).await),
+            Task::Heal { quorum_first } => Some(self.heal(main, quorum_first).await?),
+            Task::HealRemaining => {
+                self.nemesis.end_hold().await?;
+                Some(Milestone::Healed)
+            }
+            Task::Drain => {
+                self.nemesis.repair().await?;
+                unless_stopped(&mut self.stop, main.join_slots()).await.map(|()| Milestone::Drained)
+            }
+            Task::Probe { nodes, timeout } => {
+                let served = unless_stopped(&mut self.stop, serves(&self.clients, &nodes, timeout, All)).await;
+                served.map(|served| if served { Milestone::Serving } else { timed_out })
+            }
+            Task::Converge { timeout } => {
+                let agree = unless_stopped(&mut self.stop, wait_for_replicas(self.plan, &self.cluster, timeout)).await;
+                agree.map(|agree| if agree { Milestone::Converged } else { timed_out })
+            }
+            Task::ReadBack => {
+                let nodes = self.plan.course.asked;
+                let reads = read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes);
+                unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
+            }
+            Task::Finish(_) => unreachable!("the caller ends the run"),
+        };
+        Ok(milestone.unwrap_or(Milestone::Interrupted))
+    }
+
+    async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
+        self.cluster.conducting.begin();
+        if let Some(control) = self.control.take() {
+            return self.run_interactively(control, main.began).await;
+        }
+        for slot in 0..self.plan.course.concurrency {
+            let session = self.clients.sessions().slot(slot);
+            let (clients, generator) = (self.clients.clone(), self.generator.clone());
+            main.slots.spawn(work(clients, generator, slot, session, None, main.began, main.halt.subscribe()));
+        }
+        let idle = async {
+            main.join_slots().await;
+            sleep(self.lifecycle.remaining_when_idle(self.began.elapsed()).unwrap_or(self.plan.course.time)).await;
+        };
+        tokio::select! {
+            () = sleep(self.plan.course.time) => {}
+            () = idle => {}
+            () = history_full(&self.lifecycle, &self.progress) => self.ended.history_full = true,
+            () = self.cluster.recorder.seen_enough() => self.ended.seen_enough = true,
+            () = stopped(&mut self.stop) => return Milestone::Interrupted,
+        }
+        if self.ended.seen_enough { Milestone::ViolationFound } else { Milestone::MainOver }
+    }
+
+    async fn run_interactively(&mut self, mut control: Hand, main: Instant) -> Milestone {
+        let handler = Hands {
+            cluster: self.cluster.clone(),
+            clients: self.clients.clone(),
+            nemesis: self.nemesis.clone(),
+            generator: self.generator.clone(),
+            progress: self.progress.clone(),
+            main,
+            over: AtomicBool::new(false),
+        };
+        tokio::select! {
+            () = handler.attend(self.plan, self.backend, &mut control) => {}
+            // The stop signal is also a regular way to end the main phase of a long-running cluster.
+            () = stopped(&mut self.stop) => {}
+        }
+        Milestone::MainOver
+    }
+
+    async fn heal(&mut self, main: &MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
+        // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
+        self.nemesis.main_over(quorum_first).await;
+        main.halt.send_replace(true);
+        self.ended.main = main.began.elapsed();
+        self.ended.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
+        self.ended.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);
+        self.nemesis.heal_all().await?;
+        let held = self.cluster.conducting.lock().held().cloned();
+        Ok(held.map_or(Milestone::Healed, |held| Milestone::QuorumHealed(Box::new(held))))
+    }
+
+    fn shut_down(self, ending: Ending) -> Result<Ended, RunError> {
+        let Driver { cluster, lifecycle, mut ended, .. } = self;
+        ended.interrupted = ending == Ending::Interrupted;
+        ended.away = lifecycle.outside_failed_quorum().to_vec();
+        if let Ending::Complete { recovery } = ending {
+            ended.recovery = Some(recovery);
+        }
+        cluster.write_statuses()?;
+        cluster.stop()?;
+        ended.mishaps = cluster.site.mishaps();
+        ended.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
+        cluster.site.down()?;
+        Ok(ended)
+    }
+}
+
+/// Waits until the history has reached its operation limit.
+async fn history_full(lifecycle: &Lifecycle<'_>, progress: &Progress) {
+    loop {
+        sleep(LIMIT_POLL_INTERVAL).await;
+        let counts = progress.snapshot();
+        if lifecycle.is_history_full(counts.ok + counts.fail + counts.info) {
+            return;
+        }
+    }
 }
 
 /// Waits until somebody stops the run, which may be never.
@@ -89,226 +279,5 @@ async fn unless_stopped<T>(stop: &mut Stop, work: impl Future<Output = T>) -> Op
         biased;
         () = stopped(stop) => None,
         done = work => Some(done),
-    }
-}
-
-async fn go(
-    plan: &mut Plan,
-    backend: &dyn Backend,
-    target: Arc<dyn Target>,
-    generator: Box<dyn Generator>,
-    recorder: &Recorder,
-    progress: Progress,
-    stop: Stop,
-) -> Result<Ended, RunError> {
-    let began = Instant::now();
-    let nodes = plan.course.nodes.iter().map(|name| HostSpec::node(name.as_str()));
-    let hosts: Vec<_> = nodes.chain(plan.course.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
-    let options = Options {
-        seed: plan.course.seed.derive("fabric"),
-        capture: plan.capture.clone(),
-        directory: plan.directory.clone(),
-        places: plan.places.clone(),
-        disks: plan.hand.is_some() || plan.harms_disks(),
-    };
-    let site = backend.up(&hosts, &options)?;
-    let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
-    let (waker, woken) = mpsc::unbounded_channel();
-    let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
-    let clients = Clients::new(cluster.clone(), progress.clone(), plan);
-    tokio::spawn(clients.clone().listen(frames));
-    let deployed = Deployed { began, cluster: cluster.clone(), clients, woken };
-    tokio::select! {
-        biased;
-        // What the target does without a host that no fault has taken is not held against it.
-        lost = a_host_is_lost(&cluster) => Err(lost),
-        ended = phases(plan, backend, deployed, generator, recorder, progress, stop) => ended,
-    }
-}
-
-/// Waits for that, which may be never.
-async fn a_host_is_lost(cluster: &Cluster) -> RunError {
-    loop {
-        if let Err(lost) = cluster.site.is_whole() {
-            return lost.into();
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-/// A cluster whose processes have been started.
-struct Deployed {
-    began: Instant,
-    cluster: Arc<Cluster>,
-    clients: Arc<Clients>,
-    woken: mpsc::UnboundedReceiver<Wake>,
-}
-
-async fn phases(
-    plan: &mut Plan,
-    backend: &dyn Backend,
-    Deployed { began, cluster, clients, woken }: Deployed,
-    generator: Box<dyn Generator>,
-    recorder: &Recorder,
-    progress: Progress,
-    mut stop: Stop,
-) -> Result<Ended, RunError> {
-    let mut ended = Ended::default();
-    let ready = async {
-        for node in 0..plan.course.nodes.len() {
-            cluster.wait_ready(node, plan.ready).await?;
-        }
-        Ok::<_, RunError>(())
-    };
-    // A node may be waiting for a later one that has failed to start.
-    let ready = async {
-        tokio::select! {
-            biased;
-            ready = ready => ready,
-            failed = cluster.failed_start() => Err(failed),
-        }
-    };
-    let Some(ready) = unless_stopped(&mut stop, ready).await else { return stopped_early(&cluster, ended) };
-    ready?;
-    ended.deployed = began.elapsed();
-    let seed = plan.course.seed.derive("nemesis");
-    let nemesis = Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), seed, plan.sabotage.clone());
-    // Without harm of links there is nobody who could probe them; what doesn't serve shows below.
-    if cluster.site.links().is_ok() {
-        nemesis.check_network().await?;
-    }
-    let all: Vec<usize> = (0..plan.course.asked).collect();
-    match unless_stopped(&mut stop, serves(&clients, plan.course.probe, &all, plan.ready, Any)).await {
-        None => return stopped_early(&cluster, ended),
-        Some(false) => {
-            let (last, log) = (clients.last_error(), cluster.client_log(0));
-            return Err(RunError::NeverServed { within: plan.ready, last, end: End::of(&log), log });
-        }
-        Some(true) => {}
-    }
-    ended.serving = began.elapsed();
-    if let Some(self_test) = plan.self_test {
-        let Some(tested) = unless_stopped(&mut stop, self_test.run(&clients, all.len(), plan.ready)).await else {
-            return stopped_early(&cluster, ended);
-        };
-        tested?;
-    }
-    nemesis.prepare_disks().await?;
-
-    enter(recorder, &progress, Phase::Main);
-    let cpu = (cluster.site.cpu_time(), cluster.cpu_times().1);
-    let main = Instant::now();
-    let follower = tokio::spawn(nemesis.clone().follow(woken));
-    let samples = tokio::spawn(cluster.clone().sample_disks());
-    cluster.conducting.begin();
-    let generator = Arc::new(Mutex::new(generator));
-    let (halt, halted) = watch::channel(false);
-    let mut slots = tokio::task::JoinSet::new();
-    if let Some(mut hand) = plan.hand.take() {
-        let (cluster, clients, nemesis) = (cluster.clone(), clients.clone(), nemesis.clone());
-        let hands = Hands {
-            cluster,
-            clients,
-            nemesis,
-            generator: generator.clone(),
-            progress: progress.clone(),
-            main,
-            over: AtomicBool::new(false),
-        };
-        tokio::select! {
-            () = hands.attend(plan, backend, &mut hand) => {}
-            // Whoever keeps a cluster ends it so, too.
-            () = stopped(&mut stop) => {}
-        }
-    } else {
-        for slot in 0..plan.course.concurrency {
-            let seat = clients.seat(slot);
-            slots.spawn(work(clients.clone(), generator.clone(), slot, seat, None, main, halted.clone()));
-        }
-        tokio::select! {
-            () = tokio::time::sleep(plan.course.time) => {}
-            () = stopped(&mut stop) => ended.interrupted = true,
-            () = async {
-                while slots.join_next().await.is_some() {}
-                tokio::time::sleep_until(main + plan.course.min_time).await;
-            } => {}
-            () = enough(&progress, plan.course.max_operations) => ended.history_full = true,
-            () = recorder.seen_enough() => ended.seen_enough = true,
-        }
-    }
-    // Before anything is healed, so that who is to stay away is never there in between.
-    nemesis.main_over(!ended.interrupted && !ended.seen_enough).await;
-    halt.send_replace(true);
-    ended.main = main.elapsed();
-    ended.harness_cpu = cluster.site.cpu_time().saturating_sub(cpu.0);
-    ended.clients_cpu = cluster.cpu_times().1.saturating_sub(cpu.1);
-    nemesis.heal_all().await?;
-
-    let mut quorum_serves = true;
-    let held = cluster.conducting.lock().held().cloned();
-    if let Some(held) = held {
-        let healed = held.healed.iter().filter_map(|node| cluster.node_index(node));
-        let quorum: Vec<usize> = healed.filter(|node| *node < plan.course.asked).collect();
-        let asked =
-            unless_stopped(&mut stop, serves(&clients, plan.course.probe, &quorum, plan.course.recovery, All)).await;
-        nemesis.end_hold().await?;
-        quorum_serves = asked == Some(true);
-        ended.interrupted |= asked.is_none();
-        if asked == Some(false) {
-            ended.away = held.away;
-        }
-    }
-
-    enter(recorder, &progress, Phase::Recovery);
-    let (healed, main_phase) = (Instant::now(), ended.main);
-    nemesis.repair().await?;
-    let last = async {
-        while slots.join_next().await.is_some() {}
-        if !quorum_serves || !serves(&clients, plan.course.probe, &all, plan.course.recovery, All).await {
-            return None;
-        }
-        let recovery = healed.elapsed();
-        enter(recorder, &progress, Phase::Final);
-        read_back(plan, &cluster, &clients, &generator, main_phase).await;
-        Some(recovery)
-    };
-    let last = if ended.interrupted { None } else { unless_stopped(&mut stop, last).await };
-    let whole = last.is_some();
-    (ended.interrupted, ended.recovery) = (!whole, last.flatten());
-    nemesis.end(follower).await;
-    samples.abort();
-    progress.phase(Phase::End);
-    cluster.site.is_whole()?;
-    if whole {
-        // A history without this was cut short, and is judged as such.
-        recorder.record(EventKind::Phase { phase: Phase::End });
-    }
-    cluster.write_statuses()?;
-    cluster.stop()?;
-    ended.mishaps = cluster.site.mishaps();
-    ended.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
-    cluster.site.down()?;
-    Ok(ended)
-}
-
-/// Ends a run that was stopped before its main phase.
-fn stopped_early(cluster: &Cluster, ended: Ended) -> Result<Ended, RunError> {
-    cluster.stop()?;
-    cluster.site.down()?;
-    Ok(Ended { interrupted: true, ..ended })
-}
-
-fn enter(recorder: &Recorder, progress: &Progress, phase: Phase) -> Time {
-    progress.phase(phase);
-    recorder.record(EventKind::Phase { phase })
-}
-
-async fn enough(progress: &Progress, operations: u64) {
-    loop {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        let seen = progress.snapshot();
-        if seen.ok + seen.fail + seen.info >= operations {
-            return;
-        }
     }
 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_deploy_api::Places;
-use duress_fault::{DiskModel, Fault};
+use duress_fault::{DiskModel, Fault, HostHarm, Timed};
 use duress_scheduler::Course;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 
-use crate::needs::needs_disk;
-use crate::{Hand, Onlooker, SelfTest};
+use crate::capabilities::needs_disk;
+use crate::{Hand, Onlooker};
 
 /// What is to be run.
 pub struct Plan {
@@ -50,10 +50,27 @@ impl Plan {
         selected.unwrap_or_default()
     }
 
+    /// Whether the schedule or a manual fault may skew clocks.
+    pub(crate) fn may_skew_clocks(&self) -> bool {
+        let skews_clocks = |timed: &Timed| {
+            matches!(timed.fault, Fault::Hosts { harm: HostHarm::Clock { .. } | HostHarm::Suspend, .. })
+        };
+        self.hand.is_some() || self.course.schedule.iter().any(skews_clocks)
+    }
+
     /// Whether its schedule does anything to disks.
     pub(crate) fn harms_disks(&self) -> bool {
         self.course.schedule.iter().any(|timed| needs_disk(&timed.fault))
     }
+}
+
+/// Which operations the self-test covers: always a write and a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SelfTest {
+    /// Also test a compare-and-set that must succeed and one that must fail.
+    pub cas: bool,
+    /// Whether the target is known to accept writes to any key. If not, a refused write skips the test.
+    pub any_key: bool,
 }
 
 /// How a run ended, apart from its history.

@@ -1,19 +1,14 @@
 //! Probes that find out whether nodes serve requests: before the workload, and after the faults are healed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use duress_core::history::Outcome;
-use duress_workloads::probe;
+use duress_lifecycle::Profile;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::clients::Clients;
-
-/// The shortest and the longest pause between two probes of one node.
-const MIN_BACKOFF: Duration = Duration::from_millis(20);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Which of the probed nodes must reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,31 +18,23 @@ pub(crate) enum Answering {
 }
 
 /// Probes all `nodes` concurrently until they reply or `within` has passed. Only that time limits the attempts.
-pub(crate) async fn serves(
-    clients: &Arc<Clients>,
-    function: &'static str,
-    nodes: &[usize],
-    within: Duration,
-    which: Answering,
-) -> bool {
-    static NUMBER: AtomicU64 = AtomicU64::new(0);
+pub(crate) async fn serves(clients: &Arc<Clients>, nodes: &[usize], within: Duration, which: Answering) -> bool {
     let mut probes = JoinSet::new();
     let began = Instant::now();
     let deadline = began + within;
     for node in nodes.iter().copied() {
         let clients = clients.clone();
-        let mut seat = clients.extra_seat(node, node);
+        let mut session = clients.sessions().open(node, node);
         probes.spawn(async move {
             loop {
-                // A fresh key each time, so that the outcome of one probe never affects another.
-                let op = probe(function, NUMBER.fetch_add(1, Ordering::Relaxed));
-                if clients.perform(&mut seat, op).await.outcome == Outcome::Ok {
+                let op = clients.sessions().next_probe();
+                if clients.perform(&mut session, op).await.outcome == Outcome::Ok {
                     return true;
                 }
                 if Instant::now() > deadline {
                     return false;
                 }
-                tokio::time::sleep(backoff(began.elapsed())).await;
+                tokio::time::sleep(Profile::REAL.probe_backoff(began.elapsed())).await;
             }
         });
     }
@@ -65,10 +52,4 @@ pub(crate) async fn serves(
         all_replied && which == Answering::All
     });
     replied.await.unwrap_or(false)
-}
-
-/// The pause after `waited` without a reply. It keeps a long wait from flooding the history, and adds at most 1 % to
-/// a recovery time of more than two seconds.
-fn backoff(waited: Duration) -> Duration {
-    (waited / 100).clamp(MIN_BACKOFF, MAX_BACKOFF)
 }

@@ -8,10 +8,11 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
+use duress_lifecycle::Session;
 use tokio::time::{Instant, sleep};
 
-use crate::RunError;
-use crate::clients::{Clients, Seat};
+use crate::clients::Clients;
+use crate::{RunError, SelfTest};
 
 /// The whole sequence is attempted this often on every node, each time with a fresh key. A target that has just
 /// started may still change its leader.
@@ -24,15 +25,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 const FIRST: i64 = 71;
 const SECOND: i64 = 72;
 const THIRD: i64 = 73;
-
-/// Which operations the self-test covers: always a write and a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SelfTest {
-    /// Also test a compare-and-set that must succeed and one that must fail.
-    pub cas: bool,
-    /// Whether the target is known to accept writes to any key. If not, a refused write skips the test.
-    pub any_key: bool,
-}
 
 /// Why one pass over the sequence did not succeed.
 enum Setback {
@@ -53,7 +45,8 @@ impl SelfTest {
         let mut furthest: Option<(usize, String)> = None;
         for attempt in 0..ATTEMPTS_PER_NODE * nodes {
             let key = format!("selftest{attempt}");
-            let mut pass = Pass { clients, seat: clients.unnumbered_seat(attempt), key, transcript: Vec::new() };
+            let session = clients.sessions().unrecorded(attempt);
+            let mut pass = Pass { clients, session, key, transcript: Vec::new() };
             match self.sequence(&mut pass).await {
                 Ok(()) => return Ok(()),
                 Err(Setback::Wrong(why)) if furthest.as_ref().is_none_or(|(n, _)| pass.transcript.len() > *n) => {
@@ -107,14 +100,14 @@ impl SelfTest {
 /// One pass over the sequence, on one key and one node.
 struct Pass<'c> {
     clients: &'c Clients,
-    seat: Seat,
+    session: Session,
     key: String,
     transcript: Vec<Completion>,
 }
 
 impl Pass<'_> {
     async fn perform(&mut self, function: Function, value: Value) -> Completion {
-        let completion = self.clients.call(&mut self.seat, Op::on(function, self.key.as_str(), value)).await;
+        let completion = self.clients.call(&mut self.session, Op::on(function, self.key.as_str(), value)).await;
         self.transcript.push(completion.clone());
         completion
     }

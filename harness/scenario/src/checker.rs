@@ -7,8 +7,8 @@ use duress_core::plugin::{Judge, Opts, Plugs};
 use crate::document::Value;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
-use crate::plugs::{self, Reader};
-use crate::scenario::Origin;
+use crate::origin::Origin;
+use crate::plugin_options::{self, Reader};
 
 /// One judge that a scenario names, and what was chosen about it.
 #[derive(Clone)]
@@ -59,7 +59,7 @@ impl Checker {
                 .suggest("write it like {kind: semaphore, permits: 3}; `duress check --list-models` names all"));
         }
         let known: Vec<(&str, Judge)> = plugs.judges.iter().map(|judge| (judge.name, *judge)).collect();
-        plugs::named(field, &known, wanted, |plug, fields| Checker::of(plug, fields, plugs, origin))
+        plugin_options::named(field, &known, wanted, |plug, fields| Checker::of(plug, fields, plugs, origin))
     }
 
     fn of(plug: Judge, mut fields: Fields<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Checker, Problem> {
@@ -73,7 +73,7 @@ impl Checker {
     pub(crate) fn write(&self) -> serde_yaml::Value {
         match self.plug.options {
             [] => self.name().into(),
-            _ => plugs::write(self.name(), &self.options),
+            _ => plugin_options::write(self.name(), &self.options),
         }
     }
 }

@@ -5,8 +5,8 @@ use std::fmt::Write;
 use duress_core::plugin::docs;
 use duress_fault::{Kind, On};
 
-use crate::harms;
-use crate::scenario::LIMITS;
+use crate::faults::effects;
+use crate::limits::LIMITS;
 
 /// A key: its name, what it can be, what it is unless it is given, and what it is for.
 type Key = (&'static str, &'static str, &'static str, &'static str);
@@ -107,7 +107,7 @@ pub fn reference() -> String {
     text += "And one of these kinds, with whom it hits and what it does:\n\n| kind | for example | |\n|---|---|---|\n";
     for (kind, about) in Kind::ALL {
         let whom = if kind.on() == On::Links { "grudge: halves" } else { "who: one" };
-        let example = harms::example(*kind).map_or_else(String::new, |example| format!(", {example}"));
+        let example = effects::example(*kind).map_or_else(String::new, |example| format!(", {example}"));
         let _ = writeln!(text, "| `{kind}` | `{kind}: {{{whom}{example}}}` | {about} |");
     }
     text

@@ -3,20 +3,20 @@
 use std::path::Path;
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, Opts, Plugs};
+use duress_core::plugin::Plugs;
 use duress_core::seed::Seed;
-use duress_deploy_api::clocks::Whose;
-use duress_deploy_api::{Network, Places, Size};
+use duress_deploy_api::{Network, Places};
 use duress_fault::{Fault, Schedule};
 use serde_yaml::Value;
 
 use crate::document::{self, Located};
 use crate::error::{Error, Place, Problem};
 use crate::faults::Surroundings;
-use crate::fields::{Field, Fields};
-use crate::plugs::Reader;
-use crate::yaml::{map, map_of, optional, time};
-use crate::{Checker, Faults, Heal, LogPatterns, Options, Override, Target, Workload};
+use crate::fields::Field;
+use crate::hosts::{read_places, write_places};
+use crate::origin::Origin;
+use crate::yaml::{map_of, optional, time};
+use crate::{Checker, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
 
 /// What is run, and within which limits.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,90 +46,7 @@ pub struct Scenario {
     pub seed: Option<u64>,
 }
 
-/// What a run may cost, and what it must achieve.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Limits {
-    /// With fewer successful operations than this the verdict is unknown.
-    pub min_ok: u64,
-    /// The least share of the main phase in which the target must serve, in percent; nothing is asked
-    /// for unless it is said.
-    pub min_available: Option<f64>,
-    /// The longest that an operation may take that succeeds, likewise.
-    pub max_latency: Option<Duration>,
-    /// How many messages nodes may send for each operation, on average, likewise.
-    pub max_messages: Option<f64>,
-    /// How long the target may take to answer again when everything is healed.
-    pub recovery: Duration,
-    /// What is healed first. Unless it is said, a run heals everything, and a hunt draws it for
-    /// each of its runs where the target has a [quorum](Target::quorum).
-    pub heal: Option<Heal>,
-    /// How long checking may take.
-    pub check_time: Duration,
-    /// How much memory checking may take, in MiB.
-    pub check_memory_mb: u64,
-    /// How many events a history may have; the workload is ended when it has as many.
-    pub history_events: u64,
-}
-
-/// What can be said of limits. All that reads, writes and documents them goes by this.
-pub(crate) static LIMITS: &[Opt] = &[
-    Opt::integer("min_ok", 0..=MAX_EVENTS, 10, "With fewer operations that succeeded, the verdict is unknown."),
-    Opt::percent(
-        "min_available",
-        0.0,
-        "For how much of the main phase the target must serve, in percent: below that the run is invalid. Nothing is asked for if empty.",
-    )
-    .unset(),
-    Opt::millis(
-        "max_latency",
-        1..=3_600_000,
-        1_000,
-        "The longest that an operation of the main phase may take that succeeds: with a longer one the run is invalid. Nothing is asked for if empty.",
-    )
-    .unset(),
-    Opt::number(
-        "max_messages",
-        0.0..=1e9,
-        30.0,
-        "How many messages nodes may send for each operation, on average: above that the run is invalid. Nothing is asked for if empty.",
-    )
-    .unset(),
-    Opt::millis("recovery", 1_000..=3_600_000, 20_000, "How long the target may take to answer again when everything is healed."),
-    Opt::choice(
-        "heal",
-        &[("all", "everything at once"), ("quorum", "first so many nodes as promise to serve alone, which must do so")],
-        "What is healed first when the main phase is over. If empty, a run heals all, and a hunt does either.",
-    )
-    .unset(),
-    Opt::millis("check_time", 1_000..=86_400_000, 60_000, "How long judging may take; then the verdict is unknown."),
-    Opt::integer("check_memory_mb", 16..=1 << 20, 2_048, "How much memory judging may take, in MiB."),
-    Opt::integer(
-        "history_events",
-        1_000..=MAX_EVENTS,
-        MAX_EVENTS,
-        "How many events a history may have; the main phase ends when it has as many.",
-    ),
-];
-
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits::of(&Opts::usual(LIMITS))
-    }
-}
-
-/// Where a scenario's text comes from, which decides how it is validated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A user wrote it, and it is about to run. Every rule applies.
-    User,
-    /// A run stored it, perhaps under the rules of an earlier version. Only keys, types and bounds are checked.
-    Stored,
-}
-
-const MAX_EVENTS: u64 = 50_000_000;
 const MAX_CLIENTS: u16 = 16;
-/// No target has more nodes.
-const MOST_PLACES: usize = 1_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -359,22 +276,7 @@ impl Scenario {
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
     pub fn to_yaml(&self) -> String {
         let checkers = self.checkers.as_ref().map(|all| all.iter().map(Checker::write).collect::<Vec<_>>());
-        let hosts = (self.hosts != Places::default()).then(|| {
-            let ssh = Some(&self.hosts.ssh).filter(|all| !all.is_empty()).cloned();
-            let disk = self.hosts.disk.as_ref().map(|path| path.to_string_lossy().into_owned());
-            let network = NETWORKS.iter().find(|(_, network)| *network == self.hosts.network).map(|(name, _)| *name);
-            let clocks = CLOCKS.iter().find(|(_, whose)| *whose == self.hosts.clocks).map(|(name, _)| *name);
-            map([
-                ("image", optional(self.hosts.image.clone())),
-                ("disk", optional(disk)),
-                ("ssh", optional(ssh)),
-                ("network", optional(network)),
-                ("keep_agent", self.hosts.keep_agent.into()),
-                ("clocks", optional(clocks)),
-                ("memory_mb", optional(self.hosts.size.memory_mb)),
-                ("cpus", optional(self.hosts.size.cpu_millis.map(|millis| millis as f64 / 1e3))),
-            ])
-        });
+        let hosts = (self.hosts != Places::default()).then(|| write_places(&self.hosts));
         let entries = [
             ("name", self.name.as_str().into()),
             ("target", self.target.write()),
@@ -394,116 +296,6 @@ impl Scenario {
         // Strings, numbers, lists and maps with string keys: nothing that YAML can't say.
         serde_yaml::to_string(&value).expect("a scenario can be written as YAML")
     }
-}
-
-impl Limits {
-    /// Limits as options, each within its bounds.
-    fn of(options: &Opts) -> Limits {
-        Limits {
-            min_ok: options.integer("min_ok"),
-            min_available: options.maybe_number("min_available"),
-            max_latency: options.maybe_duration("max_latency"),
-            max_messages: options.maybe_number("max_messages"),
-            recovery: options.duration("recovery"),
-            heal: match options.get("heal") {
-                duress_core::plugin::Value::Name(name) => {
-                    Heal::ALL.iter().find(|(known, _)| known == name).map(|(_, heal)| *heal)
-                }
-                _ => None,
-            },
-            check_time: options.duration("check_time"),
-            check_memory_mb: options.integer("check_memory_mb"),
-            history_events: options.integer("history_events"),
-        }
-    }
-
-    fn read(mut fields: Fields<'_>, target: &Target, plugs: &Plugs<'_>, origin: Origin) -> Result<Limits, Problem> {
-        let reader = Reader { plug: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugs, origin };
-        let options = reader.read(&mut fields)?;
-        fields.finish("limits")?;
-        if let Some(field) = fields.get("heal").and_then(Field::some).filter(|_| origin == Origin::User) {
-            read_heal(&field, target, plugs)?;
-        }
-        Ok(Limits::of(&options))
-    }
-
-    fn write(&self) -> Value {
-        map([
-            ("min_ok", self.min_ok.into()),
-            ("min_available", optional(self.min_available)),
-            ("max_latency", optional(self.max_latency.map(time))),
-            ("max_messages", optional(self.max_messages)),
-            ("recovery", time(self.recovery)),
-            ("heal", optional(self.heal.map(Heal::name))),
-            ("check_time", time(self.check_time)),
-            ("check_memory_mb", self.check_memory_mb.into()),
-            ("history_events", self.history_events.into()),
-        ])
-    }
-}
-
-/// What `hosts.network` can be.
-const NETWORKS: &[(&str, Network)] = &[("overlay", Network::Overlay), ("host", Network::Host)];
-
-/// What `hosts.clocks` can be.
-const CLOCKS: &[(&str, Whose)] = &[("process", Whose::Process), ("machine", Whose::Machine)];
-
-/// Each is told to a program of the user's, which must not take it for an option.
-fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
-    let place = |field: &Field<'_>, what: &str| {
-        let text = field.text(what)?;
-        let odd = text.starts_with('-') || text.is_empty() || text.chars().any(|c| c.is_whitespace() || c.is_control());
-        if odd { Err(field.mismatch(what)) } else { Ok(text.to_owned()) }
-    };
-    let mut fields =
-        field.fields("a map with `image`, `disk`, `ssh`, `network`, `keep_agent`, `clocks`, `memory_mb` or `cpus`")?;
-    let image = fields.get("image").and_then(Field::some);
-    let disk = fields.get("disk").and_then(Field::some);
-    let ssh = fields.get("ssh").and_then(Field::some);
-    let network = fields.get("network").and_then(Field::some);
-    let keep_agent = fields.get("keep_agent").and_then(Field::some);
-    let clocks = fields.get("clocks").and_then(Field::some);
-    let memory = fields.get("memory_mb").and_then(Field::some);
-    let cpus = fields.get("cpus").and_then(Field::some);
-    fields.finish("hosts")?;
-    let memory_mb = memory.map(|field| field.integer(64..=1 << 20)).transpose()?;
-    let cpu_millis = cpus.map(|field| field.number(0.05..=512.0)).transpose()?.map(|cpus| (cpus * 1e3).round() as u64);
-    let image = image.map(|field| place(&field, "an image's name")).transpose()?;
-    let disk = disk.map(|field| Ok::<_, Problem>(base.join(field.text("a disk's file")?))).transpose()?;
-    let disk = disk.map(|path| std::path::absolute(&path).unwrap_or(path));
-    let ssh = ssh.map_or(Ok(Vec::new()), |field| {
-        let each = field.list("a list of destinations such as user@host", MOST_PLACES)?;
-        each.iter().map(|field| place(field, "a destination such as user@host")).collect()
-    })?;
-    let network = network.map(|field| field.choice(NETWORKS)).transpose()?.unwrap_or_default();
-    let keep_agent = keep_agent.map(|field| field.flag()).transpose()?.unwrap_or_default();
-    let clocks = clocks.map(|field| field.choice(CLOCKS)).transpose()?.unwrap_or_default();
-    Ok(Places {
-        image,
-        disk,
-        ssh,
-        network,
-        keep_agent,
-        clocks,
-        size: Size { memory_mb, cpu_millis },
-        images: Vec::new(),
-    })
-}
-
-fn read_heal(field: &Field<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<Heal, Problem> {
-    let heal = field.choice(Heal::ALL)?;
-    if heal == Heal::Quorum && target.quorum().is_none() {
-        let (kind, nodes) = (target.kind(), target.nodes());
-        let message =
-            format!("{}: this {kind} target of {nodes} nodes promises nothing while some are away", field.path);
-        let usual = |plug: &&&'static dyn duress_core::plugin::Target| plug.facts(&Opts::usual(plug.options()));
-        let with = plugs.targets.iter().find(|plug| usual(plug).is_ok_and(|facts| facts.quorum.is_some()));
-        let such = with.map_or_else(String::new, |plug| format!(", such as {}", plug.name()));
-        return Err(field
-            .problem(message)
-            .suggest(format!("leave `heal` out, or choose a target with a quorum{such}")));
-    }
-    Ok(heal)
 }
 
 /// The least that a scenario must say.

@@ -8,8 +8,8 @@ use duress_core::plugin::{Bug, Facts, Opts, Plugs, Shrink, Value};
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
-use crate::plugs::{self, Reader};
-use crate::scenario::Origin;
+use crate::origin::Origin;
+use crate::plugin_options::{self, Reader};
 
 /// The system under test.
 #[derive(Clone)]
@@ -152,7 +152,7 @@ impl Target {
     /// Reads what is said of it. Its files and directories are meant from `base`.
     pub(crate) fn read(field: &Field<'_>, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Target, Problem> {
         let known: Vec<_> = plugs.targets.iter().map(|plug| (plug.name(), *plug)).collect();
-        plugs::named(field, &known, "the name of a target or a map", |plug, fields| {
+        plugin_options::named(field, &known, "the name of a target or a map", |plug, fields| {
             Target::of(plug, fields, plugs, base, origin)
         })
     }
@@ -184,11 +184,11 @@ impl Target {
                 facts.map(|facts| Target { plug, options, facts })
             }
         };
-        settled.map_err(|problem| plugs::located(problem, &fields))
+        settled.map_err(|problem| plugin_options::located(problem, &fields))
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {
-        plugs::write(self.kind(), &self.options)
+        plugin_options::write(self.kind(), &self.options)
     }
 }
 

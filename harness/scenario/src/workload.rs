@@ -7,8 +7,8 @@ use duress_core::plugin::{CONCURRENCY, Kind, OPS, Opts, Plugs, RATE, Shrink, Val
 use crate::Target;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
-use crate::plugs::{self, Reader};
-use crate::scenario::Origin;
+use crate::origin::Origin;
+use crate::plugin_options::{self, Reader};
 
 /// What is asked of the target.
 #[derive(Clone)]
@@ -112,7 +112,7 @@ impl Workload {
         match (field, plugs.workloads.first()) {
             (Some(field), _) => {
                 let known: Vec<_> = plugs.workloads.iter().map(|plug| (plug.name(), *plug)).collect();
-                plugs::named(field, &known, "the name of a workload or a map", of)
+                plugin_options::named(field, &known, "the name of a workload or a map", of)
             }
             (None, Some(usual)) => {
                 // The first that the target serves.
@@ -143,7 +143,8 @@ impl Workload {
         if origin == Origin::Stored {
             return Ok(Workload { plug, options });
         }
-        plug.check(&options, target.kind(), target.facts()).map_err(|problem| plugs::located(problem, &fields))?;
+        plug.check(&options, target.kind(), target.facts())
+            .map_err(|problem| plugin_options::located(problem, &fields))?;
         let lacks = |function: &&str| !target.facts().open && !target.facts().serves(function);
         if let Some(function) = plug.functions(&options).into_iter().find(lacks) {
             let kind = target.kind();
@@ -157,7 +158,7 @@ impl Workload {
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {
-        plugs::write(self.kind(), &self.options)
+        plugin_options::write(self.kind(), &self.options)
     }
 }
 

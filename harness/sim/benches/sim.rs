@@ -7,7 +7,7 @@
 //! instructions. `-- memory` is only measured if asked for: it shows the process's memory after
 //! 1000, 10,000, … short runs with every checker, up to `--runs` (a million, unless told).
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/it/support.rs"]
 mod support;
 
 use std::time::{Duration, Instant};

@@ -1,11 +1,11 @@
 //! Requests and answers on their way between client hosts and nodes, as over HTTP connections that
 //! are kept and used again.
 
+use crate::erased::Held;
 use crate::event::{ClientInput, Event, NodeInput};
-use crate::fleet::Held;
-use crate::harms::Fate;
+use crate::link_faults::Fate;
 use crate::network::{CONNECT, RESEND_CLIENT};
-use crate::seat::Seat;
+use crate::slot::Seat;
 use crate::state::Running;
 
 impl Running<'_> {
@@ -13,7 +13,7 @@ impl Running<'_> {
     pub(crate) fn ask(&mut self, seat: u32, node: usize, within: u64) {
         let nodes = self.plan.course.nodes.len();
         let state = &mut self.s.seats[seat as usize];
-        let (client, attempt) = (state.client, state.attempt);
+        let (client, attempt) = (state.session.client, state.attempt);
         let Some(doing) = &mut state.doing else { return };
         doing.waiting = true;
         let host = nodes + client;
@@ -77,7 +77,7 @@ impl Running<'_> {
     /// A request leaves on a connection. If the link is cut, the system sends it again after a
     /// while, even if the client has given it up by then.
     pub(crate) fn send_request_again(&mut self, to: u16, seat: u32, attempt: u32, life: u32, tries: u8, request: Held) {
-        let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].client;
+        let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].session.client;
         if self.s.links.passes(host, usize::from(to)) {
             let (takes, fate) = self.travel(host, usize::from(to), &request);
             if fate.reset || fate.damaged {
@@ -116,7 +116,7 @@ impl Running<'_> {
         let Some(state) = self.s.seats.get(seat as usize).filter(waiting) else {
             return self.fleet.free(response);
         };
-        let (client, attempt) = (state.client, state.attempt);
+        let (client, attempt) = (state.session.client, state.attempt);
         let host = self.plan.course.nodes.len() + client;
         if self.s.links.passes(usize::from(from), host) {
             let (takes, fate) = self.travel(usize::from(from), host, &response);
@@ -137,7 +137,7 @@ impl Running<'_> {
 
     /// A request has reached a host where no process (or another one) is: its connection is reset.
     pub(crate) fn refuse_connection(&mut self, node: u16, seat: u32, attempt: u32) {
-        let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].client;
+        let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].session.client;
         if self.s.links.passes(usize::from(node), host) {
             let takes = self.latency(usize::from(node), host);
             self.client_lost(seat, attempt, takes);

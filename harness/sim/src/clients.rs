@@ -7,19 +7,19 @@
 
 use std::time::Duration;
 
-use duress_core::history::{Client, Completion, EventKind, Invocation, Op, Outcome, Process, Value};
+use duress_core::history::{EventKind, Op, Outcome, Value};
+use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, lock_holder};
 use duress_target_api::NodeId;
 use duress_target_api::client::{self, Action, Answer, Call, Disposition};
-use duress_workloads::client::{Begin, ClientMachine, at_work};
-use duress_workloads::{Next, Slot};
+use duress_workload_api::client::{Begin, ClientMachine};
+use duress_workload_api::{Next, Slot};
 use smol_str::SmolStr;
 
-use crate::Done;
+use crate::erased::Held;
 use crate::event::{ClientInput, Event};
-use crate::fleet::Held;
 use crate::host::Idle;
 use crate::plan::nanos;
-use crate::seat::{Doing, Purpose, Seat};
+use crate::slot::{Doing, Purpose, Seat};
 use crate::state::{Running, kind};
 
 /// What an answer means for a call; the call needs to know no more of it.
@@ -32,27 +32,16 @@ impl Answer for Heard {
 }
 
 impl Running<'_> {
-    /// A seat for a slot: slots take client hosts and nodes in turn.
-    pub(crate) fn slot_seat(&mut self, slot: usize) -> u32 {
-        let node = slot % self.plan.course.asked;
-        self.new_seat(Purpose::Slot, slot as u64, slot, node)
-    }
-
     /// A seat with a new process.
     pub(crate) fn extra_seat(&mut self, purpose: Purpose, client: usize, node: usize) -> u32 {
-        let process = self.new_process();
-        self.new_seat(purpose, process, client, node)
+        let session = self.sessions.open(client, node);
+        self.new_seat(purpose, session)
     }
 
-    fn new_seat(&mut self, purpose: Purpose, process: u64, client: usize, node: usize) -> u32 {
-        let client = client % self.plan.course.clients.len();
+    pub(crate) fn new_seat(&mut self, purpose: Purpose, session: Session) -> u32 {
         self.s.seats.push(Seat {
             purpose,
-            process,
-            sequence: 0,
-            client,
-            node,
-            first: node,
+            session,
             operations: 0,
             attempt: 0,
             doing: None,
@@ -62,11 +51,6 @@ impl Running<'_> {
             last_error: SmolStr::default(),
         });
         (self.s.seats.len() - 1) as u32
-    }
-
-    fn new_process(&mut self) -> u64 {
-        self.s.next_process += 1;
-        self.s.next_process - 1
     }
 
     fn main_time(&self) -> Duration {
@@ -79,13 +63,12 @@ impl Running<'_> {
             return self.slot_done();
         }
         let now = self.main_time();
-        let who = Slot { index: seat as usize, process: Process(self.s.seats[seat as usize].process) };
+        let who = Slot { index: seat as usize, process: self.s.seats[seat as usize].session.process };
         match self.generator.next(who, now) {
             Next::Done => self.slot_done(),
             Next::Wait(until) => {
                 let until = self.s.main_began + u64::try_from(until.as_nanos()).unwrap_or(u64::MAX >> 2);
-                // Never a busy loop, even if a generator asks for a moment that has passed.
-                self.at(until.max(self.s.now + 200_000), Event::Slot { seat });
+                self.at(until.max(self.s.now + nanos(MIN_SLOT_WAIT)), Event::Slot { seat });
             }
             Next::Op(op) => {
                 self.s.busy_slots += 1;
@@ -98,10 +81,10 @@ impl Running<'_> {
     pub(crate) fn perform_op(&mut self, seat: u32, op: Op) {
         let now = self.s.now;
         let state = &mut self.s.seats[seat as usize];
-        state.sequence += 1;
+        state.session.begin();
         state.operations += 1;
         state.attempt = state.attempt.wrapping_add(1);
-        let (process, client, node, operation) = (state.process, state.client, state.node, state.operations);
+        let (client, operation) = (state.session.client, state.operations);
         let attempt = state.attempt;
         state.doing = Some(Doing {
             op: op.clone(),
@@ -112,14 +95,8 @@ impl Running<'_> {
             asked: None,
             waiting: false,
         });
-        self.record(EventKind::Invoke(Invocation {
-            process: Process(process),
-            client: Some(Client {
-                host: self.plan.course.clients[client].clone(),
-                node: self.plan.course.nodes[node].clone(),
-            }),
-            op,
-        }));
+        let invocation = state.session.invocation(op, &self.plan.course.clients, &self.plan.course.nodes);
+        self.record(EventKind::Invoke(invocation));
         if self.s.hosts[client].stopped {
             self.lose_patience(seat, now, operation);
         }
@@ -135,8 +112,7 @@ impl Running<'_> {
     pub(crate) fn patience_over(&mut self, seat: u32, operation: u64) {
         let state = &mut self.s.seats[seat as usize];
         if state.operations == operation && state.doing.is_some() {
-            let error = Some(SmolStr::new_static("client-silent"));
-            self.finish(seat, Done { outcome: Outcome::Info, result: Value::Nil, error, node: None, term: None });
+            self.finish(seat, Done::client_timeout());
         }
     }
 
@@ -145,7 +121,7 @@ impl Running<'_> {
         self.s.hosts[client].stopped = true;
         for seat in 0..self.s.seats.len() {
             let state = &self.s.seats[seat];
-            if let (true, Some(doing)) = (state.client == client, &state.doing) {
+            if let (true, Some(doing)) = (state.session.client == client, &state.doing) {
                 let (invoked, operation) = (doing.invoked, state.operations);
                 self.lose_patience(seat as u32, invoked, operation);
             }
@@ -161,7 +137,7 @@ impl Running<'_> {
     }
 
     pub(crate) fn client_arrives(&mut self, seat: u32, attempt: u32, input: ClientInput) {
-        let client = self.s.seats[seat as usize].client;
+        let client = self.s.seats[seat as usize].session.client;
         let host = &mut self.s.hosts[client];
         if host.stopped {
             host.inbox.push_back((seat, attempt, input));
@@ -193,7 +169,7 @@ impl Running<'_> {
             ClientInput::Answer(held) => {
                 if let Some((node, life)) = doing.asked {
                     let nodes = self.plan.course.nodes.len();
-                    let idle = &mut self.s.idle[state.client * nodes + node];
+                    let idle = &mut self.s.idle[state.session.client * nodes + node];
                     *idle = Idle { count: if idle.life == life { idle.count + 1 } else { 1 }, life };
                 }
                 let disposition = self.fleet.answered(&held, &mut self.s.digest);
@@ -203,7 +179,7 @@ impl Running<'_> {
         };
         doing.waiting = false;
         doing.asked = None;
-        let clock = Duration::from_nanos(self.s.hosts[state.client].clock.monotonic(now));
+        let clock = Duration::from_nanos(self.s.hosts[state.session.client].clock.monotonic(now));
         let Some(call) = &mut doing.call else { return };
         let action = call.on(event, clock);
         self.trace(kind::CLIENT, u64::from(seat));
@@ -221,8 +197,8 @@ impl Running<'_> {
     fn begin(&mut self, seat: u32) {
         let now = self.s.now;
         let state = &mut self.s.seats[seat as usize];
-        let (process, sequence, first) = (state.process, state.sequence, state.first);
-        let host = &mut self.s.hosts[state.client];
+        let Session { process, sequence, contact, .. } = state.session;
+        let host = &mut self.s.hosts[state.session.client];
         let clock = host.clock.monotonic(now);
         let Some(doing) = &mut state.doing else { return };
         doing.begun = clock;
@@ -235,12 +211,13 @@ impl Running<'_> {
                 return self.at(when, Event::Client { seat, attempt, input: ClientInput::Worked });
             }
         }
-        doing.request = self.fleet.request(Process(process), sequence, &doing.op);
+        doing.request = self.fleet.request(process, sequence, &doing.op);
         if doing.request.is_none() {
             return self.refuse(seat, "not-supported");
         }
         let nodes = self.plan.course.asked as u16;
-        let (call, action) = Call::start(self.fleet.policy(), nodes, NodeId(first as u16), Duration::from_nanos(clock));
+        let (call, action) =
+            Call::start(self.fleet.policy(), nodes, NodeId(contact as u16), Duration::from_nanos(clock));
         doing.call = Some(call);
         self.act(seat, action, None);
     }
@@ -249,7 +226,7 @@ impl Running<'_> {
     fn worked(&mut self, seat: u32) {
         let state = &self.s.seats[seat as usize];
         let Some(doing) = &state.doing else { return };
-        let Some(write) = self.s.hosts[state.client].machine.worked(&doing.op) else { return };
+        let Some(write) = self.s.hosts[state.session.client].machine.worked(&doing.op) else { return };
         match self.s.resource.write(write) {
             Ok(()) => {
                 self.finish(
@@ -272,7 +249,7 @@ impl Running<'_> {
         let state = &mut self.s.seats[seat as usize];
         state.attempt = state.attempt.wrapping_add(1);
         let attempt = state.attempt;
-        let clock = &self.s.hosts[state.client].clock;
+        let clock = &self.s.hosts[state.session.client].clock;
         match action {
             Action::Send { to, within } => {
                 let within = nanos(within);
@@ -315,7 +292,7 @@ impl Running<'_> {
         let now = self.s.now;
         for seat in 0..self.s.seats.len() {
             let state = &mut self.s.seats[seat];
-            if state.client == client && state.doing.as_ref().is_some_and(|doing| doing.waiting) {
+            if state.session.client == client && state.doing.as_ref().is_some_and(|doing| doing.waiting) {
                 state.timeout_at = self.s.hosts[client].clock.when(state.deadline, now);
                 self.arm(seat as u32);
             }
@@ -343,37 +320,19 @@ impl Running<'_> {
             self.fleet.free(request);
         }
         let begun = Duration::from_nanos(doing.begun);
-        self.s.hosts[state.client].machine.learn(&doing.op, done.outcome, &done.result, begun);
-        state.first = match (done.node, done.outcome) {
-            (Some(node), Outcome::Ok) if self.fleet.sticky() => node,
-            _ => state.node,
-        };
-        let completion = Completion {
-            process: Process(state.process),
-            outcome: done.outcome,
-            op: doing.op,
-            result: done.result,
-            error: done.error,
-            node: done.node.and_then(|node| self.plan.course.nodes.get(node).cloned()),
-            term: done.term,
-        };
-        let process = state.process;
+        self.s.hosts[state.session.client].machine.learn(&doing.op, done.outcome, &done.result, begun);
+        let completion = state.session.complete(doing.op, done, self.fleet.sticky(), &self.plan.course.nodes);
         let (purpose, outcome) = (state.purpose, completion.outcome);
         if purpose != Purpose::Slot {
             state.last_error = completion.error.clone().unwrap_or_default();
         }
-        if outcome == Outcome::Info {
-            let process = self.new_process();
-            let state = &mut self.s.seats[seat as usize];
-            state.process = process;
-            state.sequence = 0;
-        }
+        self.sessions.renew_if_indeterminate(&mut state.session, outcome);
         self.s.stats.operations += 1;
         self.trace(kind::CLIENT, u64::from(seat) | 1 << 20);
         self.s.digest.word(outcome as u64);
         self.s.digest.contents(&completion.result);
         if purpose == Purpose::Slot {
-            let who = Slot { index: seat as usize, process: Process(process) };
+            let who = Slot { index: seat as usize, process: completion.process };
             self.generator.completed(who, &completion, now);
             self.s.busy_slots -= 1;
             let orders = self.s.conductor.operation(self.s.now);
@@ -383,19 +342,15 @@ impl Running<'_> {
         match purpose {
             Purpose::Slot => self.slot_free(seat),
             Purpose::Probe { .. } => self.probe_ended(seat, outcome),
-            Purpose::Final => self.final_ended(),
+            Purpose::Final => self.final_ended(outcome),
         }
     }
 
     /// The client host that is in the middle of using a locked resource at this moment.
     pub(crate) fn holder(&self) -> Option<usize> {
-        let mut best: Option<(Duration, usize)> = None;
-        for seat in &self.s.seats {
-            let Some(Doing { op, invoked, .. }) = &seat.doing else { continue };
-            if let Some(left) = at_work(op, Duration::from_nanos(self.s.now - invoked)) {
-                best = best.max(Some((left, seat.client)));
-            }
-        }
-        best.map(|(_, client)| client)
+        lock_holder(self.s.seats.iter().filter_map(|seat| {
+            let Doing { op, invoked, .. } = seat.doing.as_ref()?;
+            Some((seat.session.client, op, Duration::from_nanos(self.s.now - invoked)))
+        }))
     }
 }

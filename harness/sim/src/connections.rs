@@ -2,13 +2,13 @@
 
 use duress_target_api::NodeId;
 
+use crate::erased::Held;
 use crate::event::{Event, NodeInput};
-use crate::fleet::Held;
-use crate::harms::{Fate, HEADERS};
+use crate::link_faults::{Fate, HEADERS};
 use crate::network::{BACKOFF, MAX_WAITING, RESEND, State, UNACKNOWLEDGED};
+use crate::observer::Happening;
 use crate::plan::Transport;
 use crate::state::{Running, about};
-use crate::watch::Happening;
 
 impl Running<'_> {
     /// The time until a message that was sent now on a link arrives.

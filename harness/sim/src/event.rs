@@ -1,8 +1,9 @@
 //! What can happen at a moment of virtual time.
 
+use duress_lifecycle::Stage;
 use duress_scheduler::Wake;
 
-use crate::fleet::Held;
+use crate::erased::Held;
 
 /// Something that is going to happen. Nodes, client hosts and seats are named by their numbers;
 /// a `life` names one start of a node, and what belongs to an earlier life is void.
@@ -37,7 +38,7 @@ pub(crate) enum Event {
     /// The main phase's time is up.
     MainOver,
     /// A phase's time is up.
-    Deadline { stage: u32 },
+    Deadline { stage: Stage },
     /// The nodes' logs are compared.
     Converge,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_fault::{HostHarm, SLICE, Share, tampered};
 use duress_target_api::{Role, Status};
-use duress_workloads::client::{ClientMachine, Leases};
+use duress_workload_api::client::{ClientMachine, Leases};
 
 use crate::clock::Clock;
 use crate::disk::Disk;

@@ -22,9 +22,8 @@
 //!
 //! Inside, `state` holds everything that changes, in the vocabulary of the modules that it uses;
 //! `phases`, `clients`, `calls`, `connections`, `node`, `step` and `nemesis` each act upon it, and
-//! know no other's types; `world` hands each what comes.
+//! know no other's types; `simulator` hands each what comes.
 
-mod calendar;
 mod calls;
 mod clients;
 mod clock;
@@ -32,34 +31,36 @@ mod connections;
 mod coverage;
 mod digest;
 mod disk;
+mod erased;
 mod event;
-mod fleet;
-mod harms;
+mod event_queue;
 mod host;
+mod link_faults;
 mod nemesis;
 mod network;
 mod node;
-mod numbers;
+mod numbering;
+mod observer;
 mod phases;
 mod plan;
-mod run;
-mod seat;
+mod result;
 mod service;
+mod simulator;
+mod slot;
 mod state;
 mod step;
 mod typed;
-mod watch;
-mod world;
 
 pub use coverage::{Coverage, Situation};
 pub use digest::Digest;
 pub use duress_fault::Timed;
+pub use duress_lifecycle::Done;
 pub use duress_scheduler::Course;
-pub use fleet::{Effect, Fleet, Held, Input, Logs, Store};
-pub use numbers::{Numbered, Numbering, Numbers};
+pub use erased::{Effect, Fleet, Held, Input, Logs, Store};
+pub use numbering::{Numbered, Numbering, Numbers};
+pub use observer::{Happening, Watch};
 pub use plan::{Chance, Clocks, Crash, Disk, Latency, Network, SimPlan, Transport};
-pub use run::{Ended, SimRun, Stats};
-pub use service::{Clients, Done, Service};
+pub use result::{Ended, SimRun, Stats};
+pub use service::{Clients, Service};
+pub use simulator::World;
 pub use typed::Typed;
-pub use watch::{Happening, Watch};
-pub use world::World;

@@ -9,9 +9,9 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use crate::fleet::Held;
-use crate::harms::Harms;
-use crate::numbers::Numberer;
+use crate::erased::Held;
+use crate::link_faults::Harms;
+use crate::numbering::Numberer;
 use crate::plan::{Compiled, Network, Transport};
 
 const MILLISECOND: u64 = 1_000_000;

@@ -6,9 +6,9 @@ use duress_target_api::NodeId;
 use crate::disk::Left;
 use crate::event::{Event, NodeInput};
 use crate::host::role_name;
+use crate::observer::Happening;
 use crate::plan::Crash;
 use crate::state::{Running, about, kind};
-use crate::watch::Happening;
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

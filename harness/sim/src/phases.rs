@@ -1,105 +1,152 @@
-//! A run, phase by phase: the same ones, in the same order, as in the real world.
+//! Drives the [`Lifecycle`](duress_lifecycle::Lifecycle) in virtual time: starts each task and reports how it ended.
 
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Outcome, Phase, Sample};
-use duress_scheduler::{READY, Standing};
+use duress_core::history::{EventKind, Outcome, Sample};
+use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, Ending, Milestone, Profile, Stage, Task, Transition, logs_agree};
+use duress_scheduler::Standing;
 use duress_target_api::Status;
-use duress_workloads::{FinalOp, probe};
+use duress_workload_api::FinalOp;
 
 use crate::Ended;
 use crate::event::Event;
 use crate::host::role_name;
 use crate::plan::nanos;
-use crate::seat::{Final, Purpose};
-use crate::state::{Running, Stage};
+use crate::slot::Purpose;
+use crate::state::Running;
 
-const MILLISECOND: u64 = 1_000_000;
-/// A target of which nobody says that it leads is asked all the same after this long.
-const ASK_ANYWAY: u64 = 2_000 * MILLISECOND;
-/// The pause between a probe that failed and the next.
-const AGAIN: u64 = 20 * MILLISECOND;
+/// The time within which a simulated cluster must begin to serve.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time from a node's report that it can serve to the first probe.
+const FIRST_PROBE_DELAY: Duration = Duration::from_millis(1);
+/// The time of the first probe if no node reports that it can serve.
+const FALLBACK_PROBE_DELAY: Duration = Duration::from_secs(2);
 
 impl Running<'_> {
-    fn enter(&mut self, stage: Stage) {
-        self.s.stage = stage;
-        self.s.stage_number += 1;
-        // Not in order of the history's phases: healing and draining are parts of others.
-        self.s.digest.word(stage as u64);
+    /// Reports a milestone to the lifecycle and starts the next task, if there is one.
+    pub(crate) fn advance(&mut self, milestone: Milestone) {
+        let Some(Transition { phase, task }) = self.lifecycle.advance(milestone, self.now()) else { return };
+        if !matches!(task, Task::Finish(_)) {
+            self.s.digest.word(self.lifecycle.stage() as u64);
+        }
+        if let Some(phase) = phase {
+            self.record(EventKind::Phase { phase });
+        }
+        match task {
+            Task::RunWorkload => self.start_workload(),
+            Task::Heal { quorum_first } => {
+                self.count_messages();
+                // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
+                let orders = self.s.conductor.main_over(quorum_first, self.s.now);
+                self.follow(orders);
+                let orders = self.s.conductor.heal_all();
+                self.follow(orders);
+                self.check_healed();
+            }
+            Task::HealRemaining => {
+                let orders = self.s.conductor.end_hold();
+                self.follow(orders);
+                self.check_healed();
+            }
+            Task::Drain => {
+                let orders = self.s.conductor.operator();
+                self.follow(orders);
+                self.check_drained();
+            }
+            Task::Probe { nodes, timeout } => self.start_probes(nodes, timeout),
+            Task::Converge { timeout } if self.fleet.has_log() => {
+                self.s.fences_healed = self.s.fences;
+                self.set_timeout(timeout);
+                self.check_converged();
+            }
+            Task::Converge { .. } => self.advance(Milestone::Converged),
+            Task::ReadBack => {
+                self.read_back = self.lifecycle.read_back(self.generator.finale(), self.now());
+                self.start_final_reads();
+            }
+            Task::Finish(ending) => self.s.ended = Some(self.describe(ending)),
+        }
     }
 
-    fn phase(&mut self, phase: Phase) {
-        self.record(EventKind::Phase { phase });
+    fn now(&self) -> Duration {
+        Duration::from_nanos(self.s.now)
     }
 
-    /// The present stage may last this long.
-    fn bound(&mut self, lasts: u64) {
-        let stage = self.s.stage_number;
-        self.after(lasts, Event::Deadline { stage });
+    fn set_timeout(&mut self, timeout: Duration) {
+        self.after(nanos(timeout), Event::Deadline { stage: self.lifecycle.stage() });
+    }
+
+    /// Handles the timeout of a stage, which may have ended already.
+    pub(crate) fn timed_out(&mut self, stage: Stage) {
+        if stage == Stage::Converging && stage == self.lifecycle.stage() {
+            // Packet loss stalls connections for longer than short failure timeouts. If nodes keep fencing each other
+            // for that reason, unequal logs are no sign of divergence.
+            self.s.converged = self.plan.network.loss > 0.0 && self.s.fences > self.s.fences_healed;
+        }
+        self.advance(Milestone::TimedOut(stage));
     }
 
     pub(crate) fn in_main(&self) -> bool {
-        self.s.stage == Stage::Main
+        self.lifecycle.stage() == Stage::Main
     }
 
-    /// Starts everything.
+    /// Creates the slots and starts the nodes.
     pub(crate) fn boot(&mut self) {
         for slot in 0..self.plan.course.concurrency {
-            self.slot_seat(slot);
+            self.new_seat(Purpose::Slot, self.sessions.slot(slot));
         }
         for node in 0..self.plan.course.nodes.len() {
             self.start_node(node as u16);
         }
-        self.bound(nanos(READY));
+        self.set_timeout(BOOT_TIMEOUT);
         let seat = self.extra_seat(Purpose::Probe { answered: false }, 0, 0);
-        self.after(ASK_ANYWAY, Event::Probe { seat });
+        self.after(nanos(FALLBACK_PROBE_DELAY), Event::Probe { seat });
     }
 
-    /// A node has said something new of itself.
-    pub(crate) fn somebody_reported(&mut self, node: u16, status: &Status) {
-        let serves = status.role.may_serve();
-        if self.s.stage == Stage::Boot && serves && usize::from(node) < self.plan.course.asked {
+    /// During boot, sends the probe as soon as a node reports that it can serve.
+    pub(crate) fn status_changed(&mut self, node: u16, status: &Status) {
+        let node = usize::from(node);
+        if self.lifecycle.stage() == Stage::Boot && status.role.may_serve() && node < self.plan.course.asked {
             let seat = self.plan.course.concurrency;
             if self.s.seats[seat].doing.is_none() {
-                self.s.seats[seat].node = usize::from(node);
-                self.after(MILLISECOND, Event::Probe { seat: seat as u32 });
+                self.s.seats[seat].session.node = node;
+                self.after(nanos(FIRST_PROBE_DELAY), Event::Probe { seat: seat as u32 });
             }
         }
     }
 
-    /// A probe asks its node again. About something of its own each time, so that what becomes
-    /// of the operation never matters.
-    pub(crate) fn probe(&mut self, seat: u32) {
-        if self.s.seats[seat as usize].doing.is_some()
-            || !matches!(self.s.stage, Stage::Boot | Stage::Quorum | Stage::Recovery)
-        {
-            return;
+    fn start_probes(&mut self, nodes: Vec<usize>, timeout: Duration) {
+        if self.lifecycle.stage() == Stage::Quorum {
+            let restarts = self.s.conductor.quorum();
+            self.follow(restarts);
         }
-        let number = self.s.next_probe;
-        self.s.next_probe += 1;
-        self.perform_op(seat, probe(self.plan.course.probe, number));
+        for node in nodes {
+            let seat = self.extra_seat(Purpose::Probe { answered: false }, node, node);
+            self.after(0, Event::Probe { seat });
+        }
+        self.set_timeout(timeout);
+    }
+
+    pub(crate) fn probe(&mut self, seat: u32) {
+        let probing = matches!(self.lifecycle.stage(), Stage::Boot | Stage::Quorum | Stage::Recovery);
+        if probing && self.s.seats[seat as usize].doing.is_none() {
+            let op = self.sessions.next_probe();
+            self.perform_op(seat, op);
+        }
     }
 
     pub(crate) fn probe_ended(&mut self, seat: u32, outcome: Outcome) {
         if outcome != Outcome::Ok {
-            return self.after(AGAIN, Event::Probe { seat });
+            let backoff = Profile::SIMULATED.probe_backoff(self.lifecycle.elapsed(self.now()));
+            return self.after(nanos(backoff), Event::Probe { seat });
         }
         self.s.seats[seat as usize].purpose = Purpose::Probe { answered: true };
-        match self.s.stage {
-            Stage::Boot => self.begin_main(),
-            Stage::Quorum | Stage::Recovery => {
-                let waiting = |seat: &_| matches!(seat, Purpose::Probe { answered: false });
-                if !self.s.seats.iter().any(|seat| waiting(&seat.purpose)) {
-                    if self.s.stage == Stage::Quorum { self.quorum_serves() } else { self.recovered() }
-                }
-            }
-            _ => {}
+        if self.s.seats.iter().all(|seat| seat.purpose != Purpose::Probe { answered: false }) {
+            self.advance(Milestone::Serving);
         }
     }
 
-    fn begin_main(&mut self) {
-        self.enter(Stage::Main);
-        self.phase(Phase::Main);
+    fn start_workload(&mut self) {
         self.count_messages();
         self.s.main_began = self.s.now;
         self.s.slots_left = self.plan.course.concurrency;
@@ -110,43 +157,85 @@ impl Running<'_> {
         self.follow(orders);
         self.after(nanos(self.plan.course.time), Event::MainOver);
         if self.plan.course.concurrency == 0 {
-            self.main_over();
+            self.advance(Milestone::MainOver);
         }
     }
 
-    /// A slot's operation is over.
+    /// Handles the completion of a slot's operation.
     pub(crate) fn slot_free(&mut self, seat: u32) {
-        if self.in_main() && self.s.stats.operations >= self.plan.course.max_operations {
-            self.main_over();
+        if self.lifecycle.is_history_full(self.s.stats.operations) {
+            self.advance(Milestone::MainOver);
         }
-        // An event of its own: a generator whose operations take no time must not recurse.
+        // A separate event, so that a generator whose operations take no time cannot recurse.
         self.after(0, Event::Slot { seat });
     }
 
-    /// A slot has nothing more to do.
+    /// Handles a slot that has no more operations.
     pub(crate) fn slot_done(&mut self) {
         self.s.slots_left -= 1;
-        let elapsed = self.s.now - self.s.main_began;
-        match self.s.stage {
-            Stage::Main if self.s.slots_left == 0 && elapsed >= nanos(self.plan.course.min_time) => self.main_over(),
-            Stage::Draining => self.drained(),
+        if !self.in_main() {
+            self.check_drained();
+        } else if self.s.slots_left == 0 && self.lifecycle.remaining_when_idle(self.now()) == Some(Duration::ZERO) {
+            self.advance(Milestone::MainOver);
+        }
+    }
+
+    /// Ends the healing stage once no fault is active, apart from one that holds nodes back.
+    pub(crate) fn check_healed(&mut self) {
+        if self.lifecycle.stage() != Stage::Healing {
+            return;
+        }
+        match (self.s.conductor.standing(), self.s.conductor.held()) {
+            (Standing::Nothing, _) => self.advance(Milestone::Healed),
+            (Standing::Rest, Some(held)) => self.advance(Milestone::QuorumHealed(Box::new(held.clone()))),
             _ => {}
         }
     }
 
-    /// The main phase is over: everything is healed.
-    pub(crate) fn main_over(&mut self) {
-        if self.s.stage != Stage::Main {
+    /// Ends the draining stage once no operation is pending and no node is starting.
+    pub(crate) fn check_drained(&mut self) {
+        if self.s.busy_slots == 0 && !self.s.nodes.iter().any(|node| node.starting) {
+            self.advance(Milestone::Drained);
+        }
+    }
+
+    /// Polls until all nodes that serve clients have the same log.
+    pub(crate) fn check_converged(&mut self) {
+        if self.lifecycle.stage() != Stage::Converging {
             return;
         }
-        self.count_messages();
-        self.enter(Stage::Healing);
-        // Before anything is healed, so that who is to stay away is never there in between.
-        let orders = self.s.conductor.main_over(true, self.s.now);
-        self.follow(orders);
-        let orders = self.s.conductor.heal_all();
-        self.follow(orders);
-        self.all_healed();
+        let position = |node| self.status(node).map(|status| (status.commit_index, status.digest));
+        if logs_agree((0..self.plan.course.asked).map(position)) {
+            self.advance(Milestone::Converged);
+        } else {
+            self.after(nanos(CONVERGENCE_POLL_INTERVAL), Event::Converge);
+        }
+    }
+
+    fn start_final_reads(&mut self) {
+        while let Some((index, FinalOp { node, op })) = self.read_back.start_next(self.now()) {
+            let seat = self.extra_seat(Purpose::Final, index, node);
+            self.perform_op(seat, op);
+        }
+        if self.read_back.is_over() {
+            self.advance(Milestone::ReadBackOver);
+        }
+    }
+
+    pub(crate) fn final_ended(&mut self, outcome: Outcome) {
+        self.read_back.finished(outcome, self.now());
+        self.start_final_reads();
+    }
+
+    fn describe(&self, ending: Ending) -> Ended {
+        match ending {
+            Ending::Complete { recovery } => Ended::Complete { recovery, converged: self.s.converged },
+            Ending::NeverServed => Ended::NeverServed,
+            Ending::Unavailable => {
+                Ended::Unavailable { away: self.lifecycle.outside_failed_quorum().to_vec(), stuck: self.stuck() }
+            }
+            Ending::Interrupted => unreachable!("the simulator reports no interruptions"),
+        }
     }
 
     /// Puts on record how many messages nodes have sent each other by now, and how long they were.
@@ -160,161 +249,6 @@ impl Running<'_> {
         }
     }
 
-    /// A quorum has been healed, and no more: it must serve.
-    fn begin_quorum(&mut self) {
-        self.enter(Stage::Quorum);
-        let orders = self.s.conductor.quorum();
-        self.follow(orders);
-        let healed = self.s.conductor.held().map(|held| held.healed.clone()).unwrap_or_default();
-        let healed: Vec<usize> =
-            healed.iter().filter_map(|name| self.host(name)).filter(|node| *node < self.plan.course.asked).collect();
-        for node in healed {
-            let seat = self.extra_seat(Purpose::Probe { answered: false }, node, node);
-            self.after(0, Event::Probe { seat });
-        }
-        self.bound(nanos(self.plan.course.recovery));
-    }
-
-    /// A quorum serves: now the rest is healed, too.
-    fn quorum_serves(&mut self) {
-        self.enter(Stage::Healing);
-        let orders = self.s.conductor.end_hold();
-        self.follow(orders);
-        self.all_healed();
-    }
-
-    /// Goes on if nothing is in force any more, or nothing but what is to stay for now.
-    pub(crate) fn all_healed(&mut self) {
-        if self.s.stage != Stage::Healing {
-            return;
-        }
-        match self.s.conductor.standing() {
-            Standing::Faults => return,
-            Standing::Rest => return self.begin_quorum(),
-            Standing::Nothing => {}
-        }
-        self.enter(Stage::Draining);
-        self.phase(Phase::Recovery);
-        self.s.healed = self.s.now;
-        let orders = self.s.conductor.operator();
-        self.follow(orders);
-        self.drained();
-    }
-
-    /// Goes on if no operation is in progress and every node that was shut off has started.
-    pub(crate) fn drained(&mut self) {
-        let starting = self.s.nodes.iter().any(|node| node.starting);
-        if self.s.stage != Stage::Draining || self.s.busy_slots > 0 || starting {
-            return;
-        }
-        self.enter(Stage::Recovery);
-        // The probe that opened the run has been answered.
-        for node in 0..self.plan.course.asked {
-            let seat = self.extra_seat(Purpose::Probe { answered: false }, node, node);
-            self.after(0, Event::Probe { seat });
-        }
-        self.bound(nanos(self.plan.course.recovery));
-    }
-
-    fn recovered(&mut self) {
-        let recovery = Duration::from_nanos(self.s.now - self.s.healed);
-        self.s.healed = self.s.now;
-        self.phase(Phase::Final);
-        self.enter(Stage::Converging);
-        self.s.ended = None;
-        self.s.recovery = recovery;
-        self.s.fences_healed = self.s.fences;
-        if self.fleet.has_log() {
-            self.bound(nanos(self.plan.course.recovery));
-            self.converge();
-        } else {
-            self.finale();
-        }
-    }
-
-    /// Goes on once all nodes that clients ask have the same log.
-    pub(crate) fn converge(&mut self) {
-        if self.s.stage != Stage::Converging {
-            return;
-        }
-        if self.agreed() {
-            return self.finale();
-        }
-        self.after(AGAIN, Event::Converge);
-    }
-
-    fn agreed(&self) -> bool {
-        let position = |node| self.status(node).map(|status| (status.commit_index, status.digest));
-        let mut positions = (0..self.plan.course.asked).map(position);
-        match positions.next() {
-            Some(Some(first)) => positions.all(|position| position == Some(first)),
-            _ => false,
-        }
-    }
-
-    /// The last questions, as many at a time as in the main phase.
-    fn finale(&mut self) {
-        self.enter(Stage::Final);
-        let questions = self.generator.finale();
-        self.s.finals.clear();
-        self.s.finals.extend(questions.into_iter().map(|FinalOp { node, op }| Final { node, op }));
-        self.s.finals_asked = 0;
-        self.s.finals_open = 0;
-        for _ in 0..self.plan.course.concurrency.max(1) {
-            self.next_final();
-        }
-        self.over_if_all_asked();
-    }
-
-    fn next_final(&mut self) {
-        let number = self.s.finals_asked;
-        let Some(Final { node, op }) = self.s.finals.get(number).cloned() else { return };
-        self.s.finals_asked += 1;
-        self.s.finals_open += 1;
-        let seat = self.extra_seat(Purpose::Final, number, node % self.plan.course.asked);
-        self.perform_op(seat, op);
-    }
-
-    pub(crate) fn final_ended(&mut self) {
-        self.s.finals_open -= 1;
-        self.next_final();
-        self.over_if_all_asked();
-    }
-
-    fn over_if_all_asked(&mut self) {
-        if self.s.stage == Stage::Final && self.s.finals_open == 0 {
-            self.over(Ended::Complete { recovery: self.s.recovery, converged: self.s.converged });
-        }
-    }
-
-    fn over(&mut self, ended: Ended) {
-        self.phase(Phase::End);
-        self.s.ended = Some(ended);
-    }
-
-    /// The time of a stage is up.
-    pub(crate) fn deadline(&mut self, stage: u32) {
-        if stage != self.s.stage_number {
-            return;
-        }
-        match self.s.stage {
-            Stage::Boot => self.over(Ended::NeverServed),
-            Stage::Quorum | Stage::Recovery => {
-                let stuck = self.stuck();
-                let away = self.s.conductor.held().map(|held| held.away.clone()).unwrap_or_default();
-                self.over(Ended::Unavailable { away, stuck });
-            }
-            Stage::Converging => {
-                // Where packets are lost connections stall, for longer than short timeouts last. Nodes that go on shutting
-                // each other off for that say nothing of their logs.
-                let flaps = self.plan.network.loss > 0.0 && self.s.fences > self.s.fences_healed;
-                self.s.converged = flaps;
-                self.finale();
-            }
-            _ => {}
-        }
-    }
-
     /// The nodes that have not answered, and what is known of why.
     fn stuck(&self) -> Vec<(duress_core::history::Host, String)> {
         let mut stuck = Vec::new();
@@ -322,7 +256,7 @@ impl Running<'_> {
             if seat.purpose != (Purpose::Probe { answered: false }) {
                 continue;
             }
-            let state = match self.status(seat.node) {
+            let state = match self.status(seat.session.node) {
                 None => "it is down".to_owned(),
                 Some(status) => {
                     let leader = status.leader.and_then(|leader| self.plan.course.nodes.get(usize::from(leader.0)));
@@ -335,7 +269,7 @@ impl Running<'_> {
                 (_, "") => "not asked".to_owned(),
                 (_, error) => format!("last asked: {error}"),
             };
-            stuck.push((self.plan.course.nodes[seat.node].clone(), format!("{state}; {asked}")));
+            stuck.push((self.plan.course.nodes[seat.session.node].clone(), format!("{state}; {asked}")));
         }
         stuck
     }

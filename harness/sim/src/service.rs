@@ -1,24 +1,9 @@
 //! How a history's operations become a machine's requests, and answers become results.
 
-use duress_core::history::{Op, Outcome, Process, Value};
+use duress_core::history::{Op, Process};
+use duress_lifecycle::Done;
 use duress_target_api::client::{self, Disposition, Policy};
 use duress_target_api::{Asker, Ended, Machine, Protocol};
-use smol_str::SmolStr;
-
-/// How an operation ended, in a history's words.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
-    /// How it ended.
-    pub outcome: Outcome,
-    /// What it gave back.
-    pub result: Value,
-    /// Why it did not succeed: a short stable name.
-    pub error: Option<SmolStr>,
-    /// The node that answered, counted from zero.
-    pub node: Option<usize>,
-    /// Its term, where the system has terms.
-    pub term: Option<u64>,
-}
 
 /// The client's side of a target that runs the machine `M`: the twin of what a client host of the
 /// real world does for the same target.

@@ -2,25 +2,25 @@
 //! not know the parts.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
 use duress_core::seed::{Decision, Seed};
+use duress_lifecycle::{Lifecycle, ReadBack, Sessions};
 use duress_scheduler::Conductor;
 use duress_target_api::{NodeId, Status};
-use duress_workloads::Generator;
-use duress_workloads::client::Resource;
+use duress_workload_api::Generator;
+use duress_workload_api::client::Resource;
 
-use crate::calendar::Calendar;
 use crate::clock::Clock;
 use crate::digest::Digest;
+use crate::erased::{Effect, Fleet};
 use crate::event::Event;
-use crate::fleet::{Effect, Fleet};
+use crate::event_queue::Calendar;
 use crate::host::{ClientHost, Idle, Node};
 use crate::network::{Links, host_key};
+use crate::observer::{Happening, Watch};
 use crate::plan::{Chance, Compiled};
-use crate::seat::{Final, Seat};
-use crate::watch::{Happening, Watch};
+use crate::slot::Seat;
 use crate::{Coverage, Ended, SimPlan, Stats};
 
 /// What a decision is about: the first word of its key.
@@ -53,27 +53,6 @@ pub(crate) mod kind {
     pub(crate) const CLIENT: u64 = 16;
 }
 
-/// Where a run stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
-    /// Nodes start; waiting until a client is answered.
-    Boot,
-    /// The workload runs and faults are injected.
-    Main,
-    /// Everything is being healed, or everything but the nodes that are held back.
-    Healing,
-    /// A quorum has been healed; its nodes are asked until they answer.
-    Quorum,
-    /// Healed; operations in progress come to their ends.
-    Draining,
-    /// Every node is asked until it answers.
-    Recovery,
-    /// The nodes' logs become equal.
-    Converging,
-    /// The last questions.
-    Final,
-}
-
 /// Everything that changes during a run. Times are true nanoseconds since the run began.
 #[derive(Debug)]
 pub(crate) struct State {
@@ -97,20 +76,10 @@ pub(crate) struct State {
     pub(crate) digest: Digest,
     pub(crate) stats: Stats,
     pub(crate) coverage: Coverage,
-    pub(crate) stage: Stage,
-    /// Counts changes of the stage, so that an old deadline is void.
-    pub(crate) stage_number: u32,
     pub(crate) main_began: u64,
-    pub(crate) healed: u64,
     pub(crate) busy_slots: usize,
     pub(crate) slots_left: usize,
-    pub(crate) finals: Vec<Final>,
-    pub(crate) finals_asked: usize,
-    pub(crate) finals_open: usize,
-    pub(crate) recovery: Duration,
     pub(crate) converged: bool,
-    pub(crate) next_process: u64,
-    pub(crate) next_probe: u64,
     pub(crate) next_request: u32,
     /// How often a node was to be shut off.
     pub(crate) fences: u64,
@@ -142,19 +111,10 @@ impl Default for State {
             digest: Digest::default(),
             stats: Stats::default(),
             coverage: Coverage::default(),
-            stage: Stage::Boot,
-            stage_number: 0,
             main_began: 0,
-            healed: 0,
             busy_slots: 0,
             slots_left: 0,
-            finals: Vec::new(),
-            finals_asked: 0,
-            finals_open: 0,
-            recovery: Duration::ZERO,
             converged: true,
-            next_process: 0,
-            next_probe: 0,
             next_request: 0,
             fences: 0,
             fences_healed: 0,
@@ -202,19 +162,10 @@ impl State {
         self.digest = Digest::default();
         self.stats = Stats::default();
         self.coverage = Coverage::default();
-        self.stage = Stage::Boot;
-        self.stage_number = 0;
         self.main_began = 0;
-        self.healed = 0;
         self.busy_slots = 0;
         self.slots_left = 0;
-        self.finals.clear();
-        self.finals_asked = 0;
-        self.finals_open = 0;
-        self.recovery = Duration::ZERO;
         self.converged = true;
-        self.next_process = plan.course.concurrency as u64;
-        self.next_probe = 0;
         self.next_request = 0;
         self.fences = 0;
         self.ended = None;
@@ -243,6 +194,9 @@ pub(crate) struct Running<'a> {
     pub(crate) fleet: &'a mut dyn Fleet,
     pub(crate) plan: &'a SimPlan,
     pub(crate) generator: &'a mut dyn Generator,
+    pub(crate) lifecycle: Lifecycle<'a>,
+    pub(crate) sessions: Sessions,
+    pub(crate) read_back: ReadBack,
     pub(crate) watch: Option<&'a mut dyn Watch>,
 }
 

@@ -5,13 +5,13 @@ use duress_fault::DiskHarm;
 use duress_target_api::{NodeId, Observation, RequestId, Status};
 use smol_str::SmolStr;
 
+use crate::erased::{Effect, Input};
 use crate::event::{Event, NodeInput};
-use crate::fleet::{Effect, Input};
 use crate::host::{Timer, role_name, stands_still};
 use crate::node::{CONTROL, SLOW_CONTROL};
+use crate::observer::Happening;
 use crate::plan::nanos;
 use crate::state::{Running, about, kind};
-use crate::watch::Happening;
 
 impl Running<'_> {
     /// Something reaches a node's host.
@@ -321,7 +321,7 @@ impl Running<'_> {
             let (role, now) = (status.role, self.s.now);
             let orders = self.s.conductor.role(node.into(), role_name(role), role.leads(), status.term, now);
             self.follow(orders);
-            self.somebody_reported(node, &status);
+            self.status_changed(node, &status);
         }
     }
 

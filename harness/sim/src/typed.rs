@@ -10,7 +10,7 @@ use duress_target_api::wal::{self, Damage, Recovered};
 use duress_target_api::{self as machine, CloneFn, Effects, Machine, NodeId, Reading, Status, Tamper, Tampering};
 use serde::Serialize;
 
-use crate::fleet::{Effect, Fleet, Held, Input, Logs, Store};
+use crate::erased::{Effect, Fleet, Held, Input, Logs, Store};
 use crate::{Digest, Done, Service};
 
 /// Machines of one kind with one configuration, and what their clients know of their service. Its

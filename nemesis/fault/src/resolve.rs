@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_core::seed::{Seed, shuffled};
 use thiserror::Error;
 
-use crate::{Fault, Grudge, Host, HostHarm, Kind, LinkHarm, Selector, Sides};
+use crate::{Effect, Fault, Grudge, Host, HostHarm, Selector, Sides};
 
 /// What is known of a cluster at the moment of injection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,25 +20,6 @@ pub struct View {
     pub holder: Option<Host>,
     /// Hosts that another fault holds down.
     pub down: BTreeSet<Host>,
-}
-
-/// What is done to the hosts or links of a resolved fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Effect {
-    /// To its links.
-    Links(LinkHarm),
-    /// To its hosts.
-    Hosts(HostHarm),
-}
-
-impl Effect {
-    /// The kind of a fault that does this.
-    pub fn kind(&self) -> Kind {
-        match self {
-            Effect::Links(harm) => harm.kind(),
-            Effect::Hosts(harm) => harm.kind(),
-        }
-    }
 }
 
 /// A fault that names whom it hits.

@@ -52,6 +52,13 @@ pub struct Schedule {
     faults: Vec<Timed>,
 }
 
+impl Lookout {
+    /// A watch for the triggers of these faults.
+    pub fn over(faults: &[Timed]) -> Lookout {
+        Lookout::new(faults.iter().filter_map(|timed| Some((timed.number, timed.when.as_ref()?))))
+    }
+}
+
 impl Schedule {
     /// A schedule of these faults, put in the order of their injection.
     pub fn new(mut faults: Vec<Timed>) -> Schedule {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use smol_str::SmolStr;
 
-use crate::{Host, Timed};
+use crate::Host;
 
 /// Something that is seen of a running cluster. Only what happens after the main phase began
 /// counts: what is so already doesn't become so.
@@ -185,11 +185,6 @@ impl Lookout {
     pub fn new<'a>(triggered: impl IntoIterator<Item = (u64, &'a Trigger)>) -> Lookout {
         let waiting = triggered.into_iter().map(|(number, trigger)| Waiting { number, trigger: trigger.clone() });
         Lookout { waiting: waiting.collect(), ..Lookout::default() }
-    }
-
-    /// A watch for the triggers of these faults.
-    pub fn over(faults: &[Timed]) -> Lookout {
-        Lookout::new(faults.iter().filter_map(|timed| Some((timed.number, timed.when.as_ref()?))))
     }
 
     /// Whether nothing is waited for, so that nothing need be told.

@@ -26,19 +26,17 @@
 //!
 //! This crate must not know how anything is done to anybody, nor what a target is.
 
-mod conductor;
-mod course;
-mod found;
-mod hold;
-mod order;
-mod unscheduled;
+mod command;
+mod measurement;
+mod quorum;
+mod run_config;
+mod scheduler;
 
-pub use conductor::{Conductor, InForce, Standing};
-pub use course::Course;
-pub use found::Found;
-pub use hold::HeldBack;
-pub use order::{NodeSight, Order, Sight, Wake};
-pub use unscheduled::{Departure, Fencing};
+pub use command::{NodeSight, Order, Sight, Wake};
+pub use measurement::Found;
+pub use quorum::HeldBack;
+pub use run_config::Course;
+pub use scheduler::{Conductor, Departure, Fencing, InForce, Standing};
 
 use std::time::Duration;
 
@@ -51,5 +49,3 @@ pub const AGAIN: Duration = Duration::from_millis(5);
 /// The operator comes by so long after a node was shut off or ended, if no fault is in force. While
 /// one is, it comes when the last is healed.
 pub const OPERATOR: Duration = Duration::from_secs(1);
-/// How long a node, or a whole target at its start, may take to serve.
-pub const READY: Duration = Duration::from_secs(20);

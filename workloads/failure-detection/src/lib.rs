@@ -1,6 +1,6 @@
 //! The suspicions workload: nodes are asked whom they take for dead, and [the judge](Detection) knows who was.
 
-mod judge;
+mod checker;
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use duress_checkers::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
-use duress_workloads::{Generator, Next, Size, Slot, Workload};
+use duress_workload_api::{Generator, Next, Size, Slot, Workload};
 
-pub use judge::Detection;
+pub use checker::Detection;
 
 /// The workloads of this crate.
 pub static WORKLOADS: &[&'static dyn Workload] = &[&Suspicions];

@@ -7,9 +7,9 @@
 //!
 //! Locks are taken in this order: `power`, then one node, then one of `addresses`, the skews and the conductor.
 
-mod heard;
-mod lives;
-mod power;
+mod incarnations;
+mod messages;
+mod unscheduled;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -27,9 +27,9 @@ use duress_fault::HostHarm;
 use duress_scheduler::{Conductor, Wake};
 use tokio::sync::{mpsc, watch};
 
-use crate::conducting::Conducting;
+use crate::clock_skew::Skews;
 use crate::frames::{self, Sender};
-use crate::skews::Skews;
+use crate::scheduler::Conducting;
 use crate::{Ending, Plan, ProcessPlan, Recorder, RunError, Tampered, Target};
 
 /// How often disks are asked what they have done.
@@ -159,7 +159,7 @@ impl Cluster {
             }
             false => Vec::new(),
         };
-        let skews = Skews::new(plan);
+        let skews = Skews::new(plan.may_skew_clocks());
         if plan.disk_model() == DiskModel::Posix {
             disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
         }
@@ -171,7 +171,7 @@ impl Cluster {
             let process = spawn(&*site, name, started, &log, None)?;
             let control = control(name, &*process)?;
             let (sender, receiver) = frames::open(control)?;
-            tokio::spawn(heard::forward(name.clone(), receiver, client_frames.clone()));
+            tokio::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
             clients.push(Mutex::new(ClientHost { process, control: sender }));
         }
         let conductor = Conductor::new(&plan.course);

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
-use crate::skews::{self, Hand, Skew};
+use crate::clock_skew::{self, Hand, Skew};
 
 /// Within this time a process must have asked for a skewed clock, and a strobe have flipped.
 const WATCHED: Duration = Duration::from_millis(700);
@@ -44,7 +44,8 @@ impl Nemesis {
                     let mut skew = Skew { clocks, change, before, trouble: None, sabotaged: !real };
                     let mut all = cluster.skews.of(&host);
                     all.push(skew.clone());
-                    skew.trouble = process.and_then(|process| skews::apply(&*cluster.site, &host, process, &all).err());
+                    skew.trouble =
+                        process.and_then(|process| clock_skew::apply(&*cluster.site, &host, process, &all).err());
                     cluster.skews.add(&host, skew);
                     if process.is_none() {
                         cluster.skews.prepare(&*cluster.site, &host);
@@ -67,7 +68,7 @@ impl Nemesis {
             let healing = move || {
                 cluster.with_process(&name, |process| match (process, cluster.skews.remove(&name, clocks, change)) {
                     (Some(process), Some(skew)) => {
-                        skews::heal(&*cluster.site, &name, process.id(), &skew, &cluster.skews.of(&name))
+                        clock_skew::heal(&*cluster.site, &name, process.id(), &skew, &cluster.skews.of(&name))
                     }
                     (None, Some(_)) => {
                         // The node is down, but other programs may run on its host.
@@ -124,9 +125,10 @@ impl Nemesis {
             return found.wrong.push(format!("{host}: {trouble}"));
         }
         // One that stands still asks for nothing, and nobody gets past the clocks of a machine.
-        let asks = changed.is_some() && state != ProcessState::Stopped && !skews::of_machine(&*self.cluster.site, host);
+        let asks =
+            changed.is_some() && state != ProcessState::Stopped && !clock_skew::of_machine(&*self.cluster.site, host);
         let hands = Hand::of(clocks);
-        let strobes: Vec<Option<i64>> = hands.iter().map(|hand| skews::strobe(&all, *hand)).collect();
+        let strobes: Vec<Option<i64>> = hands.iter().map(|hand| clock_skew::strobe(&all, *hand)).collect();
         let of = |(hand, strobe): (&Hand, &Option<i64>)| Enough {
             clock: hand.clock(),
             span_ns: SPAN,
@@ -149,14 +151,14 @@ impl Nemesis {
             found.figure("processes", host, processes as f64);
         }
         for (hand, strobe) in hands.iter().zip(strobes) {
-            let one = Measured { host, hand: *hand, seen: &seen, strobe, ppm: skews::ppm(&all, *hand) };
+            let one = Measured { host, hand: *hand, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *hand) };
             let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.of(hand.clock()));
             let (by, before) = match changed {
                 Some(ClockChange::Jump(by)) => (by, before),
                 Some(_) => (0, before),
                 None => (0, None),
             };
-            let mut wrong = one.wrong(skews::touched(&all, *hand));
+            let mut wrong = one.wrong(clock_skew::touched(&all, *hand));
             wrong.extend(before.and_then(|before| one.wrong_jump(by, before.ahead_ns, before.at_ns)));
             if asks && seen.reads(hand.clock()) == 0 {
                 let (clock, watched) = (hand.name(), WATCHED.as_millis());

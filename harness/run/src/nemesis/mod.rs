@@ -3,13 +3,13 @@
 
 mod addresses;
 mod clocks;
+mod crash_loop;
 mod deadline;
 pub(crate) mod disks;
 mod links;
-mod lives;
 mod processes;
-mod slow;
-mod suspended;
+mod suspend;
+mod throttle;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv4Addr;
@@ -205,7 +205,7 @@ impl Nemesis {
         let conducting = &self.cluster.conducting;
         match order {
             Order::Look { number } => {
-                let sight = Sight { nodes: self.cluster.sight(), holder: self.holder() };
+                let sight = Sight { nodes: self.cluster.sight(), holder: self.clients.holder() };
                 Ok(conducting.ask(|conductor, now| conductor.choose(number, &sight, now)))
             }
             Order::Apply { number, resolved } => {
@@ -268,11 +268,6 @@ impl Nemesis {
             }
             _ => None,
         }
-    }
-
-    fn holder(&self) -> Option<usize> {
-        let holder = self.clients.holder()?;
-        self.cluster.client_names.iter().position(|client| *client == holder)
     }
 
     /// Shows a fault's beginning or end to those who look on.

@@ -8,7 +8,7 @@ use duress_scheduler::{Found, InForce};
 use smol_str::SmolStr;
 
 use super::Measured;
-use crate::harms::Fate;
+use crate::link_faults::Fate;
 use crate::plan::nanos;
 use crate::state::Running;
 

@@ -69,7 +69,7 @@ impl Running<'_> {
             }
         };
         self.follow(orders);
-        self.all_healed();
+        self.check_healed();
     }
 
     /// Applies a fault; returns what was not as it should be before.
@@ -118,7 +118,7 @@ impl Running<'_> {
         }
         let orders = self.s.conductor.settled(place);
         self.follow(orders);
-        self.drained();
+        self.check_drained();
     }
 
     fn fault_event(&mut self, event: FaultEvent) {

@@ -1,0 +1,257 @@
+//! A node's lives: how each begins, what faults have every one of them bear, how it is ended.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use duress_deploy_api::{Process, ProcessState, Resource};
+use tokio::sync::oneshot;
+
+use super::{Cluster, Setup, control, data, lock, spawn};
+use crate::error::End;
+use crate::{ProcessPlan, RunError, clock_skew, frames};
+
+/// How often it is looked whether a node that is waited for has stopped.
+const GLANCE: Duration = Duration::from_millis(20);
+/// How long after its time limit the outcome of a setup command may arrive.
+const SETUP_GRACE: Duration = Duration::from_secs(2);
+/// How long a process is waited for before it is looked whether anybody still wants to know.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Tells when a process has ended that has no control channel to end with it.
+fn ended(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
+    let (tell, ends) = oneshot::channel();
+    let process = Arc::downgrade(process);
+    // Whoever waits must not keep it alive, nor the runtime from ending.
+    std::thread::spawn(move || {
+        while let Some(process) = process.upgrade() {
+            if !matches!(process.wait(LOOK), Ok(None)) {
+                break;
+            }
+        }
+        let _ = tell.send(());
+    });
+    ends
+}
+
+impl Cluster {
+    /// Starts a node that is not running.
+    pub(crate) fn start_node(self: &Arc<Self>, node: usize) -> Result<(), RunError> {
+        self.replace_process(node, None)
+    }
+
+    /// Starts a node's process in place of the incarnation `exited`, so that the node never appears to be down. Does
+    /// nothing unless that is the current incarnation; `None` stands for a node without a process.
+    pub(super) fn replace_process(self: &Arc<Self>, node: usize, exited: Option<u64>) -> Result<(), RunError> {
+        let name = &self.node_names[node];
+        let directory = self.directory.join("nodes").join(name.as_str());
+        let data = data(&self.directory, name);
+        let _power = lock(&self.power);
+        let mut state = lock(&self.nodes[node]);
+        if state.process.is_some().then_some(state.life) != exited {
+            return Ok(());
+        }
+        let plan = self.target.node(node, &lock(&self.addresses), &data)?;
+        let failed_before = self.disk(node).map_or(0, |disk| disk.counters().failed());
+        let (attendant, stop) = (plan.attendant.clone(), plan.stop);
+        let prepared = self.skews.prepare(&*self.site, name);
+        let process = spawn(&*self.site, name, plan, &directory.join("log"), Some(data))?;
+        if !prepared {
+            self.skew(name, &*process);
+        }
+        for (resource, limit) in &state.limits {
+            process.set_limit(*resource, Some(*limit))?;
+        }
+        if state.slowness.is_some() {
+            process.slow(state.slowness)?;
+        }
+        if state.paused {
+            process.pause()?;
+        }
+        let attendant = attendant.map(|args| {
+            let log = directory.join("attendant.log");
+            spawn(&*self.site, name, ProcessPlan::this_program(args), &log, None)
+        });
+        let attendant = attendant.transpose()?;
+        let (sender, receiver) = frames::open(control(name, &**attendant.as_ref().unwrap_or(&process))?)?;
+        if let Some(tamper) = &state.tamper {
+            sender.send(tamper.clone());
+        }
+        state.life += 1;
+        let life = state.life;
+        let ends = attendant.is_some().then(|| ended(&process));
+        state.attendant = attendant;
+        state.process = Some(process);
+        state.control = Some(sender);
+        state.stop = stop;
+        state.failed_before = failed_before;
+        drop(state);
+        tokio::spawn(super::messages::listen(self.clone(), node, life, receiver, ends));
+        Ok(())
+    }
+
+    /// Applies the active clock faults to a new process, for back ends that can't do so before it starts.
+    fn skew(&self, host: &str, process: &dyn Process) {
+        let skews = self.skews.of(host);
+        if skews.is_empty() {
+            return;
+        }
+        let stopped = process.pause().map_err(|e| e.to_string());
+        let skewed = stopped.and_then(|()| clock_skew::apply_all(&*self.site, host, process.id(), &skews));
+        let resumed = process.resume().map_err(|e| e.to_string());
+        // One that has ended already is heard of by its control channel.
+        if let Err(trouble) = skewed.and(resumed) {
+            tracing::warn!(host, "clocks not skewed at the start: {trouble}");
+        }
+    }
+
+    /// Whether a node may come back under another address.
+    pub(crate) fn can_move(&self, node: usize) -> bool {
+        self.target.moved(node, &lock(&self.addresses)).is_some()
+    }
+
+    /// Gives a node's host another address, and tells everybody who runs. Returns the old address
+    /// and the new one.
+    pub(crate) fn renumber(&self, node: usize) -> Result<(Ipv4Addr, Ipv4Addr), RunError> {
+        let new = self.site.renumber(&self.node_names[node])?;
+        let mut addresses = lock(&self.addresses);
+        let old = std::mem::replace(&mut addresses[node], new);
+        let moved = self.target.moved(node, &addresses);
+        // A node that is being started holds its own lock and wants this one. It has either read the
+        // new address by the time that it is looked at, or can be told of it.
+        drop(addresses);
+        if let Some(moved) = moved {
+            for (_, other) in self.nodes.iter().enumerate().filter(|(other, _)| *other != node) {
+                if let Some(control) = &lock(other).control {
+                    control.send(moved.for_nodes.clone());
+                }
+            }
+            for client in &self.clients {
+                lock(client).control.send(moved.for_clients.clone());
+            }
+        }
+        Ok((old, new))
+    }
+
+    /// Waits until the current incarnation of a node is ready. Fails if the node exits, a setup command fails, or
+    /// `within` passes. A setup command that is running then still gets its own time limit.
+    pub(crate) async fn wait_ready(&self, node: usize, within: Duration) -> Result<(), RunError> {
+        let life = lock(&self.nodes[node]).life;
+        let mut ready = self.ready[node].subscribe();
+        let deadline = Instant::now() + within;
+        let (name, log) = (self.node_names[node].clone(), self.log(node));
+        let fails = async {
+            while self.is_up(node) {
+                let setup = lock(&self.nodes[node]).setup.clone();
+                match setup {
+                    Setup::Failed(why) => return RunError::Setup { node: name, why },
+                    Setup::Running(until) if Instant::now() < until + SETUP_GRACE => {}
+                    _ if Instant::now() >= deadline => {
+                        // This node may have been waiting for the setup of another one.
+                        let not_ready = || RunError::NotReady { node: name, within, end: End::of(&log), log };
+                        return self.failed_setup().unwrap_or_else(not_ready);
+                    }
+                    _ => {}
+                }
+                tokio::time::sleep(GLANCE).await;
+            }
+            RunError::Ended { node: name, end: End::of(&log), log }
+        };
+        tokio::select! {
+            Ok(_) = ready.wait_for(|ready| *ready >= life) => Ok(()),
+            error = fails => Err(error),
+        }
+    }
+
+    /// The first node whose setup has failed, as an error.
+    fn failed_setup(&self) -> Option<RunError> {
+        self.nodes.iter().zip(&self.node_names).find_map(|(node, name)| match &lock(node).setup {
+            Setup::Failed(why) => Some(RunError::Setup { node: name.clone(), why: why.clone() }),
+            _ => None,
+        })
+    }
+
+    pub(super) fn log(&self, node: usize) -> PathBuf {
+        self.directory.join("nodes").join(self.node_names[node].as_str()).join("log")
+    }
+
+    /// Kills a node with SIGKILL and waits until it is gone.
+    pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
+        let mut state = lock(&self.nodes[node]);
+        // Who speaks for it must last as long as it does: a program whose input ends may have last words.
+        let _held = (state.control.take(), state.attendant.take());
+        if let Some(process) = state.gone() {
+            process.kill()?;
+            self.conducting.down(node);
+        }
+        Ok(())
+    }
+
+    /// Asks a node to end, waits until it has, and tells how that went. One that takes too long is killed.
+    pub(crate) fn stop_node(&self, node: usize) -> Result<String, RunError> {
+        let name = &self.node_names[node];
+        let (process, stop, _held) = {
+            let mut state = lock(&self.nodes[node]);
+            // Who speaks for it must last as long as it does.
+            let held = (state.control.take(), state.attendant.take());
+            let Some(process) = state.gone() else { return Ok(format!("{name} was not running")) };
+            self.conducting.down(node);
+            (process, state.stop, held)
+        };
+        if process.state() == ProcessState::Stopped {
+            process.kill()?;
+            return Ok(format!("{name} stood still and was killed"));
+        }
+        let began = Instant::now();
+        process.ask_to_end(stop.signal)?;
+        match process.wait(stop.within)? {
+            Some(how) => Ok(format!("{name} ended {} ms after it was asked to ({how})", began.elapsed().as_millis())),
+            None => {
+                process.kill()?;
+                Ok(format!("{name} didn't end within {:?} and was killed", stop.within))
+            }
+        }
+    }
+
+    /// Whether a node has a process, running or paused.
+    pub(crate) fn is_up(&self, node: usize) -> bool {
+        lock(&self.nodes[node]).process.is_some()
+    }
+
+    /// A fault comes into force of which a node may die, or goes. The death of a node is such a
+    /// fault's doing as long as one is in force: it stays dead until somebody starts it.
+    pub(crate) fn set_mortal(&self, node: usize, mortal: bool) {
+        let mut state = lock(&self.nodes[node]);
+        if mortal {
+            state.mortal += 1;
+            return;
+        }
+        // It may have died already, and the end of its control channel not been noticed.
+        if state.process.as_ref().is_some_and(|process| process.state() == ProcessState::Gone) {
+            state.gone();
+            state.deaths += 1;
+            self.conducting.down(node);
+        }
+        state.mortal -= 1;
+    }
+
+    /// How often a node has died of faults so far.
+    pub(crate) fn deaths(&self, node: usize) -> u64 {
+        lock(&self.nodes[node]).deaths
+    }
+
+    /// Limits what a node may have, in this life and those that follow, or lifts that limit.
+    pub(crate) fn set_limit(&self, node: usize, resource: Resource, limit: Option<u64>) -> Result<(), RunError> {
+        let mut state = lock(&self.nodes[node]);
+        match limit {
+            Some(limit) => state.limits.insert(resource, limit),
+            None => state.limits.remove(&resource),
+        };
+        match &state.process {
+            // One that has just died needs no limits.
+            Some(process) if process.state() != ProcessState::Gone => Ok(process.set_limit(resource, limit)?),
+            _ => Ok(()),
+        }
+    }
+}

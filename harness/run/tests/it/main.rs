@@ -1,0 +1,3 @@
+//! Tests of real runs that need no cluster.
+
+mod capabilities;

@@ -1,0 +1,77 @@
+//! The faults of a scenario: none, drawn from the seed, or scripted.
+
+pub(crate) mod effects;
+mod planned;
+mod script;
+mod single;
+
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::{Plan, Schedule, Timed};
+use serde_yaml::Value;
+
+use crate::document;
+use crate::error::Problem;
+use crate::fields::Field;
+use planned::kinds;
+pub(crate) use single::Surroundings;
+pub use single::fault_to_yaml;
+use single::{KINDS, kind};
+
+/// The faults of a scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Faults {
+    /// None.
+    None,
+    /// Drawn from the seed.
+    Planned(Plan),
+    /// Exactly these.
+    Scripted(Vec<Timed>),
+}
+
+impl Faults {
+    /// The schedule for a main phase of length `total`, every choice drawn from `seed`.
+    pub fn schedule(&self, seed: Seed, total: Duration) -> Schedule {
+        match self {
+            Faults::None => Schedule::default(),
+            Faults::Planned(plan) => plan.schedule(seed, total),
+            Faults::Scripted(faults) => Schedule::new(faults.clone()),
+        }
+    }
+
+    /// Without a word on faults, all kinds that a cluster must stand are drawn from the seed: none for one that relies on
+    /// time.
+    pub(crate) fn read(field: Option<&Field<'_>>, around: &Surroundings<'_>) -> Result<Faults, Problem> {
+        let Some(field) = field else {
+            let none = around.target.facts().synchronous;
+            return Ok(if none { Faults::None } else { Faults::Planned(around.fit(Plan::default())) });
+        };
+        let wanted = "`none`, a list of kinds, a list of timed faults, or a map";
+        match &field.node.value {
+            document::Value::Scalar { text, .. } if text == "none" => Ok(Faults::None),
+            document::Value::Scalar { .. } if !field.node.is_null() => {
+                let known: Vec<&str> = std::iter::once("none").chain(KINDS.iter().copied()).collect();
+                around.planned(vec![kind(field, &known)?])
+            }
+            document::Value::Scalar { .. } => {
+                let problem = field.problem(format!("faults has no value; it must be {wanted}"));
+                Err(problem.suggest("write `faults: none` for a run without faults"))
+            }
+            document::Value::List(items) if items.is_empty() => Ok(Faults::None),
+            document::Value::List(items) if matches!(items[0].value, document::Value::Map(_)) => {
+                Ok(Faults::Scripted(script::read(field, around)?))
+            }
+            document::Value::List(_) => around.planned(kinds(field)?),
+            document::Value::Map(_) => around.plan(field.fields(wanted)?),
+        }
+    }
+
+    pub(crate) fn write(&self) -> Value {
+        match self {
+            Faults::None => "none".into(),
+            Faults::Planned(plan) => planned::write(plan),
+            Faults::Scripted(faults) => script::write(faults),
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Faults that are drawn from the seed: reads and writes their plan.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_fault::{Effect, Kind, On, Plan, Selector, Sides};
+use serde_yaml::Value;
+
+use super::single::{KINDS, MAX_NAMES, SIDES, Surroundings, kind, sides, write_selector};
+use super::{Faults, effects};
+use crate::document;
+use crate::error::Problem;
+use crate::fields::{Field, Fields};
+use crate::origin::Origin;
+use crate::yaml::{list, map_of, time};
+
+/// No kind of faults may be used more often than this for another one's once.
+const MAX_WEIGHT: u64 = 100;
+
+/// No more faults than this may be planned to be in force at a time.
+const MAX_OVERLAP: u64 = 10;
+
+/// Whether a plan can say what faults of this kind do.
+fn measured(kind: Kind) -> bool {
+    effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss)
+}
+
+/// What faults of these kinds do, with what is typical where nothing was said.
+fn spelled_out(kinds: &[Kind], mut measures: BTreeMap<Kind, Vec<Effect>>) -> BTreeMap<Kind, Vec<Effect>> {
+    for kind in kinds.iter().filter(|kind| measured(**kind)) {
+        measures.entry(*kind).or_insert_with(|| kind.typical());
+    }
+    measures
+}
+
+/// A list of kinds, or a map with how often each is used, compared to the others.
+pub(super) fn kinds(field: &Field<'_>) -> Result<Vec<Kind>, Problem> {
+    let mut found = Vec::new();
+    if let document::Value::Map(_) = &field.node.value {
+        let mut fields = field.fields("a map of kinds")?;
+        for name in KINDS {
+            if let (Some(kind), Some(weight)) = (Kind::named(name), fields.get(name)) {
+                found.extend(std::iter::repeat_n(kind, weight.integer(0..=MAX_WEIGHT)? as usize));
+            }
+        }
+        fields.finish("faults.kinds")?;
+        return Ok(found);
+    }
+    for item in field.list("a list of kinds of faults", MAX_NAMES)? {
+        let kind = kind(&item, KINDS)?;
+        if !found.contains(&kind) {
+            found.push(kind);
+        }
+    }
+    Ok(found)
+}
+
+fn write_kinds(kinds: &[Kind]) -> Value {
+    let weight = |kind: &Kind| kinds.iter().filter(|other| *other == kind).count();
+    if kinds.iter().all(|kind| weight(kind) == 1) {
+        return list(kinds.iter().map(|kind| kind.name().into()));
+    }
+    let used = Kind::ALL.iter().map(|(kind, _)| kind).filter(|kind| kinds.contains(kind));
+    map_of(used.map(|kind| (kind.name(), weight(kind).into())))
+}
+
+impl Surroundings<'_> {
+    /// Leaves out what can't be in this scenario.
+    pub(super) fn fit(&self, plan: Plan) -> Plan {
+        plan.fit(self.nodes(), self.target.leads())
+    }
+
+    pub(super) fn planned(&self, kinds: Vec<Kind>) -> Result<Faults, Problem> {
+        let measures = spelled_out(&kinds, BTreeMap::new());
+        Ok(match kinds.is_empty() {
+            true => Faults::None,
+            false => Faults::Planned(self.fit(Plan { kinds, measures, ..Plan::default() })),
+        })
+    }
+
+    pub(super) fn plan(&self, mut fields: Fields<'_>) -> Result<Faults, Problem> {
+        let keep_majority = fields.get("keep_majority").map_or(Ok(false), |field| field.flag())?;
+        let default = self.fit(Plan { keep_majority, ..Plan::default() });
+        let ms = Duration::from_millis;
+        let longest = Duration::from_secs(24 * 3600);
+        let mut wait = |key, least, default| {
+            fields.get(key).map_or(Ok(default), |field: Field<'_>| field.duration(least..=longest))
+        };
+        let interval = wait("interval", ms(100), default.interval)?;
+        let duration = wait("duration", ms(10), default.duration.min(interval / 2))?;
+        let overlap = fields.get("overlap").map_or(Ok(1), |field| field.integer(1..=MAX_OVERLAP))? as u32;
+        let kinds = fields.get("kinds").map_or(Ok(default.kinds), |field| kinds(&field))?;
+        let measures = self.measures(&mut fields)?;
+        if let Some(kind) = measures.keys().find(|kind| !kinds.contains(kind)) {
+            let problem = fields.problem(kind.name(), format!("faults.{kind} is of no use: no {kind} is planned"));
+            return Err(problem.suggest(format!("add {kind} to faults.kinds, or leave it out")));
+        }
+        let plan = Plan {
+            measures: spelled_out(&kinds, measures),
+            kinds,
+            interval,
+            duration,
+            overlap,
+            keep_majority,
+            grudges: match fields.get("grudges") {
+                None => default.grudges,
+                Some(field) => {
+                    let items = field.list("a list of grudges", MAX_NAMES)?;
+                    items.iter().map(|item| self.grudge(item)).collect::<Result<_, _>>()?
+                }
+            },
+            clients: fields.get("clients").map_or(Ok(Sides::Stay), |field| field.choice(SIDES))?,
+            crash: self.selectors(fields.get("crash"), default.crash, Kind::Crash)?,
+            pause: self.selectors(fields.get("pause"), default.pause, Kind::Pause)?,
+            who: self.selectors(fields.get("who"), default.who, Kind::Slow)?,
+        };
+        fields.finish("faults")?;
+        if self.origin == Origin::Stored {
+            return Ok(if plan.kinds.is_empty() { Faults::None } else { Faults::Planned(plan) });
+        }
+        let room = interval * overlap;
+        if duration >= room {
+            let message = match overlap {
+                1 => format!(
+                    "faults.duration ({duration:?}) must be shorter than faults.interval ({interval:?}): each fault is healed before the next"
+                ),
+                _ => format!(
+                    "faults.duration ({duration:?}) must be shorter than {overlap} times faults.interval ({interval:?}), or more than {overlap} faults overlap"
+                ),
+            };
+            let blamed = if fields.has("duration") { "duration" } else { "interval" };
+            return Err(fields
+                .problem(blamed, message)
+                .suggest("make faults shorter or rarer, or raise faults.overlap"));
+        }
+        if keep_majority {
+            self.check_majority(&plan, &fields)?;
+        }
+        for (kind, _) in Kind::ALL {
+            let (key, empty) = match (kind, kind.on()) {
+                (_, On::Links) => ("grudges", plan.grudges.is_empty()),
+                (Kind::Crash, _) => ("crash", plan.crash.is_empty()),
+                (Kind::Pause, _) => ("pause", plan.pause.is_empty()),
+                _ => ("who", plan.who.is_empty()),
+            };
+            if empty && plan.kinds.contains(kind) && keep_majority && !fields.has(key) {
+                let message = format!("no {kind} of this plan leaves a majority of {} nodes", self.nodes());
+                return Err(fields.problem("keep_majority", message).suggest("use more nodes, or other kinds"));
+            }
+            if empty && plan.kinds.contains(kind) {
+                let message = format!("faults.kinds asks for {kind}, but faults.{key} is an empty list");
+                return Err(fields.problem(key, message).suggest(format!("give at least one, or leave out `{key}`")));
+            }
+        }
+        Ok(if plan.kinds.is_empty() { Faults::None } else { Faults::Planned(plan) })
+    }
+
+    /// Whether every fault that the plan names leaves a majority.
+    fn check_majority(&self, plan: &Plan, fields: &Fields<'_>) -> Result<(), Problem> {
+        if plan.overlap > 1 {
+            let problem = fields.problem("overlap", "faults that overlap may together leave no majority");
+            return Err(problem.suggest("leave `overlap` or `keep_majority` out"));
+        }
+        let nodes = self.nodes();
+        let grudge = plan.grudges.iter().find(|grudge| !grudge.leaves_majority(nodes));
+        let of =
+            |selectors: &[Selector]| selectors.iter().find(|one| !one.leaves_majority(nodes)).map(ToString::to_string);
+        let found = [
+            ("grudges", grudge.map(ToString::to_string)),
+            ("crash", of(&plan.crash)),
+            ("pause", of(&plan.pause)),
+            ("who", of(&plan.who)),
+        ];
+        for (key, name) in found {
+            if let Some(name) = name {
+                let message = format!("faults.{key} has `{name}`, which leaves no majority of {nodes} nodes");
+                return Err(fields.problem(key, message).suggest("leave it out, or `keep_majority`"));
+            }
+        }
+        Ok(())
+    }
+
+    fn selectors(
+        &self,
+        field: Option<Field<'_>>,
+        default: Vec<Selector>,
+        kind: Kind,
+    ) -> Result<Vec<Selector>, Problem> {
+        let Some(field) = field else { return Ok(default) };
+        let items = field.list("a list of whom to hit", MAX_NAMES)?;
+        items.iter().map(|item| self.selector(item, kind)).collect()
+    }
+
+    /// What faults of some kinds do, in a plan.
+    fn measures(&self, fields: &mut Fields<'_>) -> Result<BTreeMap<Kind, Vec<Effect>>, Problem> {
+        let mut measures = BTreeMap::new();
+        for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| measured(*kind)) {
+            let Some(field) = fields.get(kind.name()) else { continue };
+            let effects = match &field.node.value {
+                document::Value::List(_) => {
+                    let items = field.list("a list of what such faults do", MAX_NAMES)?;
+                    items.iter().map(|item| effects::measure(*kind, item)).collect::<Result<Vec<_>, _>>()?
+                }
+                _ => vec![effects::measure(*kind, &field)?],
+            };
+            if effects.is_empty() {
+                let problem = field.problem(format!("{} is empty", field.path));
+                return Err(problem.suggest("leave it out for what is typical"));
+            }
+            effects::check_one_model(effects.iter().filter_map(|effect| match effect {
+                Effect::Hosts(harm) => Some((*harm, &field)),
+                Effect::Links(_) => None,
+            }))?;
+            measures.insert(*kind, effects);
+        }
+        Ok(measures)
+    }
+}
+
+pub(super) fn write(plan: &Plan) -> Value {
+    let mut entries = vec![
+        ("kinds", write_kinds(&plan.kinds)),
+        ("interval", time(plan.interval)),
+        ("duration", time(plan.duration)),
+        ("overlap", plan.overlap.into()),
+        ("keep_majority", plan.keep_majority.into()),
+        ("grudges", list(plan.grudges.iter().map(|grudge| grudge.name().into()))),
+        ("clients", sides(plan.clients)),
+        ("crash", list(plan.crash.iter().map(write_selector))),
+        ("pause", list(plan.pause.iter().map(write_selector))),
+        ("who", list(plan.who.iter().map(write_selector))),
+    ];
+    entries.extend(
+        plan.measures
+            .iter()
+            .map(|(kind, effects)| (kind.name(), list(effects.iter().map(|effect| map_of(effects::write(effect)))))),
+    );
+    map_of(entries)
+}

@@ -1,0 +1,397 @@
+//! A single fault: reads and writes its kind and the hosts or links that it affects.
+
+use std::time::Duration;
+
+use duress_fault::{Effect, Fault, Grudge, Host, HostHarm, Kind, On, Selector, Sides};
+use serde_yaml::Value;
+
+use super::effects;
+use crate::document;
+use crate::error::{Problem, did_you_mean, shown};
+use crate::fields::{Field, Fields};
+use crate::origin::Origin;
+use crate::yaml::{list, map_of};
+use crate::{Target, Workload};
+
+/// What faults are checked against.
+pub(crate) struct Surroundings<'a> {
+    pub(crate) target: &'a Target,
+    pub(crate) workload: &'a Workload,
+    /// A workload whose clients hold something, to be recommended.
+    pub(crate) holding: Option<&'static str>,
+    pub(crate) clients: u16,
+    pub(crate) time: Duration,
+    pub(crate) origin: Origin,
+}
+
+/// No scenario may script more faults.
+pub(crate) const MAX_FAULTS: usize = 1_000;
+/// No list of names in a fault may be longer.
+pub(super) const MAX_NAMES: usize = 100;
+
+pub(super) const SIDES: &[(&str, Sides)] = &[("stay", Sides::Stay), ("split", Sides::Split)];
+/// The names of all kinds of faults.
+pub(crate) const KINDS: &[&str] = &{
+    let mut names = [""; Kind::ALL.len()];
+    let mut at = 0;
+    while at < names.len() {
+        names[at] = Kind::ALL[at].0.name();
+        at += 1;
+    }
+    names
+};
+
+pub(super) fn kind(field: &Field<'_>, known: &[&str]) -> Result<Kind, Problem> {
+    let text = field.text("a kind of fault")?;
+    Kind::named(text).ok_or_else(|| {
+        let problem = field.problem(format!("there is no kind of fault named `{}`", shown(text)));
+        problem.suggest(did_you_mean(text, known, "kinds"))
+    })
+}
+
+impl Surroundings<'_> {
+    pub(super) fn nodes(&self) -> usize {
+        self.target.nodes().into()
+    }
+
+    /// A map of one kind of fault, and what is done to whom.
+    pub(crate) fn lone_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
+        let mut fields = field.fields("a fault such as {crash: one}")?;
+        let found: Vec<(Kind, Field<'_>)> =
+            Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.name())?))).collect();
+        fields.finish("a fault")?;
+        match &found[..] {
+            [(kind, what)] => self.fault(*kind, what),
+            _ => Err(field.problem(format!("{} must have exactly one kind of fault", field.path))),
+        }
+    }
+
+    /// What is done, and to whom.
+    pub(crate) fn fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+        match kind.on() {
+            On::Links => self.fault_of_links(kind, field),
+            On::Hosts => self.fault_of_hosts(kind, field),
+        }
+    }
+
+    fn fault_of_links(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+        if let (None, document::Value::Scalar { .. }) = (effects::example(kind), &field.node.value) {
+            let Effect::Links(harm) = effects::read(kind, &mut Fields::none(&field.path), field)? else {
+                return Err(field.problem(format!("a {kind} is no fault of links")));
+            };
+            return Ok(Fault::links(self.grudge(field)?, harm));
+        }
+        let wanted = match effects::example(kind) {
+            None => "a grudge or a map".to_owned(),
+            Some(example) => format!("a map such as {{links: [[n1, n2]], {example}}}"),
+        };
+        let mut fields = field.fields(&wanted)?;
+        let grudge = self.links(kind, &mut fields, field)?;
+        let clients = fields.get("clients");
+        let effect = effects::read(kind, &mut fields, field)?;
+        fields.finish(&format!("a {kind}"))?;
+        let sides = clients.as_ref().map_or(Ok(Sides::Stay), |clients| clients.choice(SIDES))?;
+        match (clients, effect) {
+            (Some(clients), _) if sides == Sides::Split && !grudge.has_sides() => {
+                let message = format!("a {} {kind} has no sides to put client hosts on", grudge.name());
+                Err(clients.problem(message).suggest("leave `clients` out"))
+            }
+            (_, Effect::Links(harm)) => Ok(Fault::Links { grudge, clients: sides, harm }),
+            (_, Effect::Hosts(_)) => Err(field.problem(format!("a {kind} is no fault of links"))),
+        }
+    }
+
+    fn fault_of_hosts(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
+        let (who, effect) = match (&field.node.value, effects::example(kind)) {
+            (document::Value::Map(_), _) => {
+                let mut fields = field.fields("whom to hit, or a map")?;
+                let who = fields.get("who");
+                let effect = effects::read(kind, &mut fields, field);
+                // A key that we don't know is more likely the cause than a missing one.
+                fields.finish(&format!("a {kind}"))?;
+                let who = who.ok_or_else(|| {
+                    let problem = field.problem(format!("{} doesn't say whom it hits", field.path));
+                    problem.suggest("write `who: one` or `who: [n1, n2]`")
+                })?;
+                (who, effect?)
+            }
+            (_, Some(example)) => {
+                let problem = field.problem(format!("{} doesn't say how much", field.path));
+                return Err(problem.suggest(format!("write a map such as {{who: n1, {example}}}")));
+            }
+            (_, None) => (field.clone(), effects::read(kind, &mut Fields::none(&field.path), field)?),
+        };
+        let who = self.selector(&who, kind)?;
+        match effect {
+            Effect::Hosts(harm) => Ok(Fault::Hosts { who, harm }),
+            Effect::Links(_) => Err(field.problem(format!("a {kind} is no fault of hosts"))),
+        }
+    }
+
+    /// `grudge: …`, or `links: …` with `one_way: …`.
+    fn links<'a>(&self, kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -> Result<Grudge, Problem> {
+        let (named, links, one_way) = (fields.get("grudge"), fields.get("links"), fields.get("one_way"));
+        let path = &owner.path;
+        match (named, links) {
+            (Some(_), Some(links)) => {
+                Err(links.problem(format!("{path} has both `grudge` and `links`")).suggest("leave one out"))
+            }
+            (None, None) => {
+                // A key that we don't know is more likely the cause than a missing one.
+                fields.get("clients");
+                let _ = effects::read(kind, fields, owner);
+                fields.finish(&format!("a {kind}"))?;
+                Err(owner
+                    .problem(format!("{path} doesn't say which links"))
+                    .suggest("write `grudge: halves` or `links: [[n1, n2]]`"))
+            }
+            (Some(named), None) => {
+                let grudge = self.grudge(&named)?;
+                let Some(one_way) = one_way else { return Ok(grudge) };
+                match one_way.flag()? {
+                    false => Ok(grudge),
+                    true if grudge.has_directions() => Ok(Grudge::OneWay(Box::new(grudge))),
+                    true => Err(one_way
+                        .problem(format!("of the links of {} there is no first direction", grudge.name()))
+                        .suggest("leave `one_way` out, or say which with `links: [{from: primary, to: all}]`")),
+                }
+            }
+            (None, Some(field)) => {
+                let wanted = "a list of pairs of hosts, such as [[n1, n2], [c1, n1]], or [{from: primary, to: all}]";
+                let mut links = Vec::new();
+                let pairs = field.list(wanted, MAX_NAMES)?;
+                if pairs.iter().any(|pair| matches!(pair.node.value, document::Value::Map(_))) {
+                    let groups = pairs.iter().map(|pair| self.between(pair)).collect::<Result<Vec<_>, _>>()?;
+                    let one_way = one_way.map_or(Ok(false), |field| field.flag())?;
+                    return Ok(Grudge::Between { groups, one_way });
+                }
+                for pair in pairs {
+                    let ends = pair.list("a pair of hosts, such as [n1, n2]", MAX_NAMES)?;
+                    let [from, to] = &ends[..] else {
+                        let message = format!("{} must be a pair of hosts, and has {} of them", pair.path, ends.len());
+                        return Err(pair.problem(message).suggest("write a link like [n1, n2]"));
+                    };
+                    let link = (self.host(from)?, self.host(to)?);
+                    if link.0 == link.1 {
+                        return Err(pair.problem(format!("{} leads from {} to itself", pair.path, link.0)));
+                    }
+                    links.push(link);
+                }
+                if links.is_empty() {
+                    return Err(field.problem(format!("{} is empty", field.path)).suggest("name at least one link"));
+                }
+                let one_way = one_way.map_or(Ok(false), |field| field.flag())?;
+                Ok(Grudge::Links { links, one_way })
+            }
+        }
+    }
+
+    /// `{from: …, to: …}`: two groups of hosts, by role, selector or name. A pair of hosts says the same.
+    fn between(&self, pair: &Field<'_>) -> Result<(Selector, Selector), Problem> {
+        if let document::Value::List(_) = pair.node.value {
+            let ends = pair.list("a pair of hosts, such as [n1, n2]", 2)?;
+            if let [from, to] = &ends[..] {
+                return Ok((Selector::Names(vec![self.host(from)?]), Selector::Names(vec![self.host(to)?])));
+            }
+        }
+        let mut fields = pair.fields("a map such as {from: primary, to: all}")?;
+        let mut end = |key: &'static str| match fields.get(key) {
+            // A pause can hit whoever has links: nodes and client hosts.
+            Some(field) => self.selector(&field, Kind::Pause),
+            None => {
+                let problem = pair.problem(format!("{} doesn't say `{key}`", pair.path));
+                Err(problem.suggest("write a map such as {from: primary, to: all}"))
+            }
+        };
+        let (from, to) = (end("from")?, end("to")?);
+        fields.finish("a group of links")?;
+        match (&from, &to) {
+            (Selector::Names(a), Selector::Names(b)) if a.iter().all(|host| b.iter().all(|other| host == other)) => {
+                Err(pair.problem(format!("{} leads from {from} to itself", pair.path)))
+            }
+            _ if self.nodes() < 2 && from.is_of_nodes() && to.is_of_nodes() => {
+                Err(pair.problem(format!("{} has no links: target.nodes is 1", pair.path)))
+            }
+            _ => Ok((from, to)),
+        }
+    }
+
+    pub(super) fn grudge(&self, field: &Field<'_>) -> Result<Grudge, Problem> {
+        let text = field.text("a grudge")?;
+        let Some(grudge) = Grudge::named(text) else {
+            let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.name()).collect();
+            let problem = field.problem(format!("there is no grudge named `{}`", shown(text)));
+            if text.contains(['|', ',']) {
+                return Err(problem.suggest("links between hosts are named like `{links: [[n1, n2], [n1, n3]]}`"));
+            }
+            return Err(problem.suggest(did_you_mean(text, &known, "grudges")));
+        };
+        if self.origin == Origin::Stored {
+            // Early versions took one of two nodes for a minority.
+            return Ok(match grudge {
+                Grudge::MajorityMinority | Grudge::BareMajority if self.nodes() == 2 => Grudge::IsolateOne,
+                Grudge::PrimaryMinority if self.nodes() == 2 => Grudge::PrimaryAlone,
+                other => other,
+            });
+        }
+        if grudge.needs_primary() && !self.target.leads() {
+            return Err(self.nobody_leads(field, text));
+        }
+        if self.nodes() < grudge.least_nodes() {
+            let (least, nodes) = (grudge.least_nodes(), self.nodes());
+            return Err(field
+                .problem(format!("the grudge {text} needs at least {least} nodes, and target.nodes is {nodes}"))
+                .suggest("choose another grudge or raise target.nodes"));
+        }
+        Ok(grudge)
+    }
+
+    fn nobody_leads(&self, field: &Field<'_>, what: &str) -> Problem {
+        let kind = self.target.kind();
+        let problem = field.problem(format!("`{what}` needs a node that leads, and in a {kind} target nobody does"));
+        problem.suggest("choose nodes by name or number, such as one or minority")
+    }
+
+    /// Whom a fault of hosts hits: a selector's name, a host's name, or a list of hosts.
+    pub(super) fn selector(&self, field: &Field<'_>, kind: Kind) -> Result<Selector, Problem> {
+        let hosts = match &field.node.value {
+            document::Value::List(_) => field.list("whom to hit", MAX_NAMES)?,
+            _ => {
+                let text = field.text("whom to hit: a selector such as one or primary, a host, or a list of hosts")?;
+                if let Some(selector) = Selector::named(text) {
+                    return self.check_selector(selector, field, kind);
+                }
+                let group = self.target.facts().groups.iter().find(|group| group.name == text && group.count > 0);
+                if let Some(group) = group {
+                    return Ok(Selector::Names(group.names().collect()));
+                }
+                vec![field.clone()]
+            }
+        };
+        if hosts.is_empty() {
+            return Err(field.problem(format!("{} is empty", field.path)).suggest("name at least one host"));
+        }
+        let mut names = Vec::new();
+        for host in &hosts {
+            let name = self.host(host)?;
+            if nodes_only(kind) && !self.is_node(&name) {
+                return Err(only_nodes(kind, host));
+            }
+            names.push(name);
+        }
+        Ok(Selector::Names(names))
+    }
+
+    fn check_selector(&self, selector: Selector, field: &Field<'_>, kind: Kind) -> Result<Selector, Problem> {
+        let hits_a_client = nodes_only(kind) && matches!(selector, Selector::Holder | Selector::Client);
+        if self.origin == Origin::Stored && !hits_a_client {
+            // In early versions a minority had at least one node.
+            return Ok(if selector == Selector::Minority && self.nodes() < 3 { Selector::One } else { selector });
+        }
+        if selector.needs_primary() && !self.target.leads() {
+            return Err(self.nobody_leads(field, selector.name()));
+        }
+        if self.nodes() < selector.least_nodes() {
+            let (name, least, nodes) = (selector.name(), selector.least_nodes(), self.nodes());
+            let message = format!("`{name}` needs at least {least} nodes, and target.nodes is {nodes}");
+            return Err(field.problem(message));
+        }
+        if selector == Selector::Holder && !self.workload.plug.holds() {
+            let message = format!(
+                "`holder` is a client host that holds a lock, and the {} workload takes none",
+                self.workload.kind()
+            );
+            return Err(field.problem(message).suggest(match self.holding {
+                Some(holding) => format!("use the {holding} workload, or another selector"),
+                None => "use another selector".into(),
+            }));
+        }
+        if hits_a_client {
+            return Err(only_nodes(kind, field));
+        }
+        Ok(selector)
+    }
+
+    /// Whether a host of this name is one of the target's, and no client host.
+    pub(crate) fn is_node(&self, name: &str) -> bool {
+        self.target.facts().groups.iter().flat_map(duress_core::plugin::Group::names).any(|node| node == name)
+    }
+
+    /// The name of a node or client host of this scenario.
+    pub(crate) fn host(&self, field: &Field<'_>) -> Result<Host, Problem> {
+        let text = field.text("the name of a host, such as n1 or c1")?;
+        let number = text.strip_prefix('c').filter(|n| !n.starts_with(['0', '+'])).and_then(|n| n.parse().ok());
+        if self.is_node(text) || number.is_some_and(|n: u16| (1..=self.clients).contains(&n)) {
+            return Ok(Host::from(text));
+        }
+        let span = |prefix: &str, count| {
+            if count == 1 { format!("{prefix}1") } else { format!("{prefix}1 to {prefix}{count}") }
+        };
+        let groups = self.target.facts().groups.iter().filter(|group| group.count > 0);
+        let nodes: Vec<String> = groups.map(|group| span(&group.prefix, group.count)).collect();
+        let (nodes, clients) = (nodes.join(" and "), span("c", self.clients));
+        let problem = field.problem(format!("there is no host named `{}`", shown(text)));
+        let hosts = format!("nodes are {nodes}, client hosts are {clients}");
+        Err(match Selector::named(text) {
+            Some(_) => problem.suggest(format!("a selector stands alone, not in a list; {hosts}")),
+            None => problem.suggest(hosts),
+        })
+    }
+}
+
+pub(super) fn sides(sides: Sides) -> Value {
+    SIDES.iter().find(|(_, other)| *other == sides).map_or(Value::Null, |(name, _)| Value::from(*name))
+}
+
+pub(super) fn write_selector(selector: &Selector) -> Value {
+    match selector {
+        Selector::Names(names) => list(names.iter().map(|name| name.as_str().into())),
+        other => other.name().into(),
+    }
+}
+
+/// Whether faults of this kind hit nodes only.
+fn nodes_only(kind: Kind) -> bool {
+    kind.typical().iter().any(|effect| matches!(effect, Effect::Hosts(harm) if harm.nodes_only()))
+}
+
+fn only_nodes(kind: Kind, field: &Field<'_>) -> Problem {
+    let problem = field.problem(format!("a {kind} hits nodes only, not client hosts"));
+    problem.suggest("client hosts can be paused, and their clocks skewed")
+}
+
+pub(crate) fn write_fault(fault: &Fault) -> Value {
+    let keys = effects::write(&fault.effect());
+    match fault {
+        Fault::Hosts { who, harm: HostHarm::Kill | HostHarm::Stop } => write_selector(who),
+        Fault::Hosts { who, .. } => map_of(std::iter::once(("who", write_selector(who))).chain(keys)),
+        Fault::Links { grudge: Grudge::Links { links, one_way }, .. } => {
+            map_of([("links", write_links(links)), ("one_way", (*one_way).into())].into_iter().chain(keys))
+        }
+        Fault::Links { grudge: Grudge::Between { groups, one_way }, .. } => {
+            let group = |(from, to): &(Selector, Selector)| {
+                map_of([("from", write_selector(from)), ("to", write_selector(to))])
+            };
+            let keys =
+                [("links", list(groups.iter().map(group))), ("one_way", (*one_way).into())].into_iter().chain(keys);
+            map_of(keys)
+        }
+        Fault::Links { grudge: Grudge::OneWay(of), clients, .. } => {
+            let named = [("grudge", of.name().into()), ("one_way", true.into()), ("clients", sides(*clients))];
+            map_of(named.into_iter().chain(keys))
+        }
+        Fault::Links { grudge, clients, .. } => {
+            map_of([("grudge", grudge.name().into()), ("clients", sides(*clients))].into_iter().chain(keys))
+        }
+    }
+}
+
+/// A fault as a map of its kind and what belongs to it, which [`Scenario::fault`](crate::Scenario::fault)
+/// reads.
+pub fn fault_to_yaml(fault: &Fault) -> Value {
+    map_of([(fault.kind().name(), write_fault(fault))])
+}
+
+fn write_links(links: &[(Host, Host)]) -> Value {
+    list(links.iter().map(|(from, to)| list([from.as_str().into(), to.as_str().into()])))
+}

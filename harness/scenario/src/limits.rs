@@ -1,0 +1,153 @@
+//! The `limits` key: timeouts and resource bounds of a run.
+
+use std::time::Duration;
+
+use duress_core::plugin::{Opt, Opts, Plugs};
+use serde_yaml::Value;
+
+use crate::error::Problem;
+use crate::fields::{Field, Fields};
+use crate::origin::Origin;
+use crate::plugin_options::Reader;
+use crate::yaml::{map, optional, time};
+use crate::{Heal, Target};
+
+const MAX_EVENTS: u64 = 50_000_000;
+
+/// What a run may cost, and what it must achieve.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Limits {
+    /// With fewer successful operations than this the verdict is unknown.
+    pub min_ok: u64,
+    /// The least share of the main phase in which the target must serve, in percent; nothing is asked
+    /// for unless it is said.
+    pub min_available: Option<f64>,
+    /// The longest that an operation may take that succeeds, likewise.
+    pub max_latency: Option<Duration>,
+    /// How many messages nodes may send for each operation, on average, likewise.
+    pub max_messages: Option<f64>,
+    /// How long the target may take to answer again when everything is healed.
+    pub recovery: Duration,
+    /// What is healed first. Unless it is said, a run heals everything, and a hunt draws it for
+    /// each of its runs where the target has a [quorum](Target::quorum).
+    pub heal: Option<Heal>,
+    /// How long checking may take.
+    pub check_time: Duration,
+    /// How much memory checking may take, in MiB.
+    pub check_memory_mb: u64,
+    /// How many events a history may have; the workload is ended when it has as many.
+    pub history_events: u64,
+}
+
+/// What can be said of limits. All that reads, writes and documents them goes by this.
+pub(crate) static LIMITS: &[Opt] = &[
+    Opt::integer("min_ok", 0..=MAX_EVENTS, 10, "With fewer operations that succeeded, the verdict is unknown."),
+    Opt::percent(
+        "min_available",
+        0.0,
+        "For how much of the main phase the target must serve, in percent: below that the run is invalid. Nothing is asked for if empty.",
+    )
+    .unset(),
+    Opt::millis(
+        "max_latency",
+        1..=3_600_000,
+        1_000,
+        "The longest that an operation of the main phase may take that succeeds: with a longer one the run is invalid. Nothing is asked for if empty.",
+    )
+    .unset(),
+    Opt::number(
+        "max_messages",
+        0.0..=1e9,
+        30.0,
+        "How many messages nodes may send for each operation, on average: above that the run is invalid. Nothing is asked for if empty.",
+    )
+    .unset(),
+    Opt::millis("recovery", 1_000..=3_600_000, 20_000, "How long the target may take to answer again when everything is healed."),
+    Opt::choice(
+        "heal",
+        &[("all", "everything at once"), ("quorum", "first so many nodes as promise to serve alone, which must do so")],
+        "What is healed first when the main phase is over. If empty, a run heals all, and a hunt does either.",
+    )
+    .unset(),
+    Opt::millis("check_time", 1_000..=86_400_000, 60_000, "How long judging may take; then the verdict is unknown."),
+    Opt::integer("check_memory_mb", 16..=1 << 20, 2_048, "How much memory judging may take, in MiB."),
+    Opt::integer(
+        "history_events",
+        1_000..=MAX_EVENTS,
+        MAX_EVENTS,
+        "How many events a history may have; the main phase ends when it has as many.",
+    ),
+];
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits::of(&Opts::usual(LIMITS))
+    }
+}
+
+impl Limits {
+    /// Limits as options, each within its bounds.
+    fn of(options: &Opts) -> Limits {
+        Limits {
+            min_ok: options.integer("min_ok"),
+            min_available: options.maybe_number("min_available"),
+            max_latency: options.maybe_duration("max_latency"),
+            max_messages: options.maybe_number("max_messages"),
+            recovery: options.duration("recovery"),
+            heal: match options.get("heal") {
+                duress_core::plugin::Value::Name(name) => {
+                    Heal::ALL.iter().find(|(known, _)| known == name).map(|(_, heal)| *heal)
+                }
+                _ => None,
+            },
+            check_time: options.duration("check_time"),
+            check_memory_mb: options.integer("check_memory_mb"),
+            history_events: options.integer("history_events"),
+        }
+    }
+
+    pub(crate) fn read(
+        mut fields: Fields<'_>,
+        target: &Target,
+        plugs: &Plugs<'_>,
+        origin: Origin,
+    ) -> Result<Limits, Problem> {
+        let reader = Reader { plug: "limits", options: LIMITS, facts: None, bugs: Vec::new(), plugs, origin };
+        let options = reader.read(&mut fields)?;
+        fields.finish("limits")?;
+        if let Some(field) = fields.get("heal").and_then(Field::some).filter(|_| origin == Origin::User) {
+            read_heal(&field, target, plugs)?;
+        }
+        Ok(Limits::of(&options))
+    }
+
+    pub(crate) fn write(&self) -> Value {
+        map([
+            ("min_ok", self.min_ok.into()),
+            ("min_available", optional(self.min_available)),
+            ("max_latency", optional(self.max_latency.map(time))),
+            ("max_messages", optional(self.max_messages)),
+            ("recovery", time(self.recovery)),
+            ("heal", optional(self.heal.map(Heal::name))),
+            ("check_time", time(self.check_time)),
+            ("check_memory_mb", self.check_memory_mb.into()),
+            ("history_events", self.history_events.into()),
+        ])
+    }
+}
+
+fn read_heal(field: &Field<'_>, target: &Target, plugs: &Plugs<'_>) -> Result<Heal, Problem> {
+    let heal = field.choice(Heal::ALL)?;
+    if heal == Heal::Quorum && target.quorum().is_none() {
+        let (kind, nodes) = (target.kind(), target.nodes());
+        let message =
+            format!("{}: this {kind} target of {nodes} nodes promises nothing while some are away", field.path);
+        let usual = |plug: &&&'static dyn duress_core::plugin::Target| plug.facts(&Opts::usual(plug.options()));
+        let with = plugs.targets.iter().find(|plug| usual(plug).is_ok_and(|facts| facts.quorum.is_some()));
+        let such = with.map_or_else(String::new, |plug| format!(", such as {}", plug.name()));
+        return Err(field
+            .problem(message)
+            .suggest(format!("leave `heal` out, or choose a target with a quorum{such}")));
+    }
+    Ok(heal)
+}

@@ -1,0 +1,6 @@
+//! Tests of reading, validating and writing scenarios.
+
+mod malformed;
+mod nested_options;
+mod reference;
+mod valid;

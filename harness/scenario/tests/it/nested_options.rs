@@ -1,0 +1,96 @@
+//! Options in options: lists, maps and groups, read with located errors, set from the command line and
+//! written as they are read.
+
+use std::path::Path;
+
+use duress_core::plugin::{Facts, Group, Opt, Opts, Plugs, Problem, Target};
+use duress_scenario::{Override, Scenario};
+
+struct Program;
+
+const STEP: &[Opt] = &[Opt::words("run", "…"), Opt::flag("again", false, "…")];
+const READY: &[Opt] = &[Opt::integer("port", 1..=9, 1, "…").unset(), Opt::millis("within", 1..=9_000, 1_000, "…")];
+
+static OPTIONS: &[Opt] = &[
+    Opt::words("command", "…"),
+    Opt::pairs("environment", "…"),
+    Opt::folder("here", "…"),
+    Opt::group("ready", READY, "…"),
+    Opt::groups("requests", STEP, "…"),
+    Opt::list("setup", STEP, "…"),
+    Opt::phrase("promises", "…"),
+];
+
+impl Target for Program {
+    fn name(&self) -> &'static str {
+        "program"
+    }
+
+    fn about(&self) -> &'static str {
+        "…"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        OPTIONS
+    }
+
+    fn facts(&self, options: &Opts) -> Result<Facts, Problem> {
+        if let Some(at) = options.list("setup").iter().position(|step| step.words("run").is_empty()) {
+            return Err(Problem::at(format!("setup.{at}"), "it runs nothing"));
+        }
+        Ok(Facts { groups: vec![Group::servers(1)], open: true, ..Facts::default() })
+    }
+}
+
+fn parse(text: &str, set: &[&str]) -> Result<Scenario, String> {
+    let targets: &[&'static dyn Target] = &[&Program];
+    let plugs = Plugs { targets, workloads: duress_standard_workloads::plugs(), judges: duress_checkers::plugs() };
+    let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
+    Scenario::parse(text, "/some/where/x.yaml", &set, &plugs).map_err(|error| error.to_string())
+}
+
+const TEXT: &str = "\
+target:
+  kind: program
+  command: [a, \"b c\", '3']
+  environment: {X: 1, Y.z: \"\"}
+  ready: {port: 7}
+  requests:
+    read: {run: [r]}
+  setup:
+    - {run: [one], again: true}
+    - {run: [two]}
+faults: none
+";
+
+#[test]
+fn what_is_nested_is_read_set_and_written() {
+    let scenario = parse(TEXT, &["target.command.2=4", "target.ready.within=2s", "target.setup.1.again=true"]).unwrap();
+    let options = scenario.target.options();
+    assert_eq!(options.words("command"), ["a", "b c", "4"]);
+    assert_eq!(options.pairs("environment"), [("X".into(), "1".into()), ("Y.z".into(), "".into())]);
+    assert_eq!(options.text("here"), "/some/where");
+    let ready = options.group("ready").unwrap();
+    assert_eq!((ready.integer("port"), ready.duration("within").as_secs()), (7, 2));
+    assert_eq!(options.groups("requests")[0].1.words("run"), ["r"]);
+    assert!(options.list("setup").iter().all(|step| step.flag("again")));
+    assert_eq!(options.maybe_text("promises"), None);
+    assert_eq!(parse(&scenario.to_yaml(), &[]).as_ref(), Ok(&scenario));
+    assert!(Path::new(options.text("here").as_str()).is_absolute());
+}
+
+#[test]
+fn mistakes_in_what_is_nested_have_their_place() {
+    for (from, to, place, words) in [
+        ("port: 7", "port: 70", ":5:", "target.ready.port must be a whole number from 1 to 9"),
+        ("port: 7", "prot: 7", ":5:", "unknown key `prot` in target.ready"),
+        ("{run: [r]}", "{rnu: [r]}", ":7:", "unknown key `rnu` in target.requests.read"),
+        ("{run: [two]}", "{again: true}", ":10:", "it runs nothing"),
+        ("[a, \"b c\", '3']", "a b", ":3:", "target.command must be a list of texts"),
+        ("[a, \"b c\", '3']", "[a, [b]]", ":3:", "target.command.1 must be a text"),
+        ("again: true}", "again: 1}", ":9:", "target.setup.0.again must be true or false"),
+    ] {
+        let error = parse(&TEXT.replacen(from, to, 1), &[]).unwrap_err();
+        assert!(error.contains(place) && error.contains(words), "{to}:\n{error}");
+    }
+}

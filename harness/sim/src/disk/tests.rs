@@ -1,0 +1,251 @@
+//! Tests of the log contents that survive crashes and disk faults.
+
+use super::*;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use duress_core::seed::Seed;
+use duress_target_api::wal::{self, Damage, Recovered};
+
+/// Records that are numbers.
+#[derive(Default)]
+struct Numbers {
+    kept: BTreeMap<u32, u64>,
+    next: u32,
+    /// Torn ends are taken for parts of the log.
+    careless: bool,
+}
+
+impl Numbers {
+    fn hold(&mut self, number: u64) -> Held {
+        self.next += 1;
+        self.kept.insert(self.next, number);
+        Held(self.next)
+    }
+
+    fn all(&mut self, numbers: impl IntoIterator<Item = u64>) -> Vec<Held> {
+        numbers.into_iter().map(|number| self.hold(number)).collect()
+    }
+}
+
+impl Store for Numbers {
+    fn copy(&mut self, what: &Held) -> Held {
+        self.hold(self.kept[&what.0])
+    }
+
+    fn free(&mut self, what: Held) {
+        self.kept.remove(&what.0).expect("it is freed once");
+    }
+
+    fn size(&self, _: &Held) -> usize {
+        8
+    }
+
+    fn show(&self, what: &Held) -> &dyn Debug {
+        &self.kept[&what.0]
+    }
+}
+
+impl Logs for Numbers {
+    fn encode(&self, record: &Held, synced: u64, bytes: &mut Vec<u8>) {
+        wal::encode(&self.kept[&record.0], synced, bytes).expect("numbers can be encoded");
+    }
+
+    fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<Held>, Damage> {
+        let Recovered { records, length, tail } = wal::recover(bytes)?;
+        let records = self.all(records);
+        match tail {
+            Tail::Torn if self.careless => Ok(Recovered { records, length: bytes.len(), tail: Tail::Clean }),
+            _ => Ok(Recovered { records, length, tail }),
+        }
+    }
+}
+
+/// What a starting node finds: its records, unless the log is damaged. Nothing else is kept.
+fn start(disk: &mut Disk, logs: &mut Numbers) -> (Left, Option<Vec<u64>>) {
+    let left = disk.start(logs);
+    let truth = disk.truth.as_ref().map_or(0, Vec::len);
+    assert_eq!(logs.kept.len(), disk.log.len() + truth, "what is not needed is freed");
+    (left, (left != Left::Damaged).then(|| disk.records().map(|held| logs.kept[&held.0]).collect()))
+}
+
+fn sync(disk: &mut Disk, logs: &mut Numbers) {
+    disk.sync();
+    disk.synced(logs);
+}
+
+#[test]
+fn reordering_leaves_a_hole_in_front_of_later_records() {
+    for seed in 0..20 {
+        let (mut disk, mut logs) = (Disk::default(), Numbers::default());
+        disk.append(logs.hold(1));
+        sync(&mut disk, &mut logs);
+        disk.append(logs.hold(2));
+        assert!(!disk.can_reorder());
+        (3..=4).for_each(|number| disk.append(logs.hold(number)));
+        disk.reorder(seed % 2 == 0, Seed(seed).decide(&[]), &mut logs);
+        let (left, records) = start(&mut disk, &mut logs);
+        assert_eq!(left, Left::Torn);
+        assert!(matches!(records.as_deref(), Some([1] | [1, 2])), "{records:?}");
+    }
+}
+
+/// Writes at random, with records that tell their number, then loses power or the process at
+/// some moment, and starts again.
+fn crash(seed: u64, power: bool) -> (Left, Vec<u64>, u64, u64) {
+    let decide = |what: u64, number: u64| Seed(seed).decide(&[what, number]);
+    let (mut disk, mut logs) = (Disk::default(), Numbers::default());
+    let (mut written, mut durable) = (0, 0);
+    for step in 0..decide(0, 0).below(40) {
+        match decide(1, step).below(6) {
+            0..3 => {
+                written += 1;
+                disk.append(logs.hold(written));
+            }
+            3 => disk.rewrite(logs.all(1..=written)),
+            4 => {
+                disk.sync();
+            }
+            _ => {
+                disk.synced(&mut logs);
+                durable = disk.records().last().map_or(0, |last| logs.kept[&last.0]);
+            }
+        }
+    }
+    if power {
+        disk.tear(decide(2, 0), decide(2, 1), &mut logs)
+    } else {
+        disk.kill(decide(2, 0), &mut logs)
+    }
+    let (left, records) = start(&mut disk, &mut logs);
+    (left, records.expect("a crash damages nothing that was durable"), durable, written)
+}
+
+#[test]
+fn a_crash_never_takes_what_was_durable_and_never_makes_anything_up() {
+    let mut seen = std::collections::BTreeMap::new();
+    for seed in 0..4000 {
+        for power in [false, true] {
+            let (left, records, durable, written) = crash(seed, power);
+            let expected: Vec<u64> = (1..=records.len() as u64).collect();
+            assert_eq!(records, expected, "seed {seed}");
+            assert!((durable..=written).contains(&(records.len() as u64)), "seed {seed}: {records:?}");
+            *seen.entry((power, left.words())).or_insert(0) += 1;
+        }
+    }
+    for left in [Left::Whole, Left::Kept, Left::Missing, Left::Torn] {
+        assert!(seen.get(&(true, left.words())).is_some_and(|count| *count > 50), "{seen:?}");
+    }
+    assert_eq!(seen.get(&(false, Left::Torn.words())), None);
+}
+
+/// Where the next record goes is for the machine to say.
+#[test]
+fn what_is_written_behind_a_torn_end_can_not_be_read() {
+    let mut lost = 0;
+    for seed in 0..100 {
+        for careless in [false, true] {
+            let (mut disk, mut logs) = with_records(3);
+            logs.careless = careless;
+            disk.append(logs.hold(3));
+            disk.tear(Seed(seed).decide(&[1]), Seed(seed).decide(&[2]), &mut logs);
+            let torn = disk.left == Left::Torn || !disk.rubbish.is_empty();
+            start(&mut disk, &mut logs);
+            disk.append(logs.hold(4));
+            sync(&mut disk, &mut logs);
+            disk.kill(Seed(seed).decide(&[3]), &mut logs);
+            let (left, records) = start(&mut disk, &mut logs);
+            assert_eq!(left == Left::Damaged, torn && careless, "seed {seed}");
+            assert!(records.is_none_or(|records| records.last() == Some(&4)));
+            lost += u32::from(left == Left::Damaged);
+        }
+    }
+    assert!(lost > 20, "{lost} of 100");
+}
+
+#[test]
+fn a_flipped_bit_ahead_of_a_durable_mark_is_found_at_the_start() {
+    let mut damaged = 0;
+    for seed in 0..200 {
+        let (mut disk, mut logs) = with_records(10);
+        disk.corrupt(Seed(seed).decide(&[1]), &mut logs);
+        match start(&mut disk, &mut logs) {
+            (Left::Damaged, None) => damaged += 1,
+            // Damage to the last record can't be told from a torn one.
+            (_, Some(records)) => assert_eq!(records, (0..9).collect::<Vec<_>>()),
+            other => panic!("{other:?}"),
+        }
+    }
+    assert!(damaged > 150, "{damaged} of 200");
+}
+
+/// A disk with so many records, synced one by one.
+fn with_records(records: u64) -> (Disk, Numbers) {
+    let (mut disk, mut logs) = (Disk::default(), Numbers::default());
+    for record in 0..records {
+        disk.append(logs.hold(record));
+        sync(&mut disk, &mut logs);
+    }
+    (disk, logs)
+}
+
+#[test]
+fn a_power_loss_takes_all_that_was_not_synced_and_nothing_else() {
+    let (mut disk, mut logs) = with_records(3);
+    disk.append(logs.hold(3));
+    disk.power_loss(&mut logs);
+    assert_eq!(start(&mut disk, &mut logs), (Left::Missing, Some(vec![0, 1, 2])));
+    disk.power_loss(&mut logs);
+    assert_eq!(start(&mut disk, &mut logs), (Left::Whole, Some(vec![0, 1, 2])));
+}
+
+#[test]
+fn what_a_lying_sync_covered_is_lost_with_the_power_unless_an_honest_one_follows() {
+    let decision = Seed(1).decide(&[]);
+    for honest in [false, true] {
+        let (mut disk, mut logs) = with_records(2);
+        disk.harm(DiskHarm::SyncLies, decision, &logs);
+        disk.append(logs.hold(2));
+        sync(&mut disk, &mut logs);
+        disk.rewrite(logs.all([7, 8]));
+        sync(&mut disk, &mut logs);
+        // A process that is killed and started again sees it all the same.
+        disk.kill(decision, &mut logs);
+        assert_eq!(start(&mut disk, &mut logs).1, Some(vec![7, 8]));
+        disk.mend(DiskHarm::SyncLies);
+        if honest {
+            disk.append(logs.hold(9));
+            sync(&mut disk, &mut logs);
+        }
+        disk.power_loss(&mut logs);
+        let left = if honest { vec![7, 8, 9] } else { vec![0, 1] };
+        assert_eq!(start(&mut disk, &mut logs).1, Some(left));
+    }
+}
+
+#[test]
+fn a_flipped_bit_is_found_at_the_start_and_is_gone_when_it_is_mended_or_overwritten() {
+    let mut damaged = 0;
+    for seed in 0..200 {
+        let (mut disk, mut logs) = with_records(10);
+        disk.harm(DiskHarm::BitFlip, Seed(seed).decide(&[1]), &logs);
+        match start(&mut disk, &mut logs) {
+            (Left::Damaged, None) => {
+                damaged += 1;
+                disk.mend(DiskHarm::BitFlip);
+                assert_eq!(start(&mut disk, &mut logs).1, Some((0..10).collect()));
+            }
+            // Damage to the last record can't be told from a torn one.
+            (_, Some(records)) => assert_eq!(records, (0..9).collect::<Vec<_>>()),
+            other => panic!("{other:?}"),
+        }
+        disk.harm(DiskHarm::BitFlip, Seed(seed).decide(&[2]), &logs);
+        disk.rewrite(logs.all([5, 6, 7]));
+        sync(&mut disk, &mut logs);
+        assert_eq!(start(&mut disk, &mut logs).1, Some(vec![5, 6, 7]));
+        // What replaced a log in one piece can't be torn, to its last record.
+        disk.harm(DiskHarm::BitFlip, Seed(seed).decide(&[3]), &logs);
+        assert_eq!(start(&mut disk, &mut logs).1, None);
+    }
+    assert!(damaged > 150, "{damaged} of 200");
+}

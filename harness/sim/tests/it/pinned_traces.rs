@@ -1,0 +1,80 @@
+//! Pins the traces of runs that take every path through the lifecycle.
+//!
+//! Stored runs and repro files contain trace hashes. A change that alters a trace stops them from replaying. The
+//! fingerprints also cover the text of the histories, so rewording a fault's description changes them too.
+
+use std::time::Duration;
+
+use crate::support::*;
+use duress_core::history::jsonl;
+use duress_core::seed::Seed;
+use duress_kv::primary_backup::{self, Failover};
+use duress_kv::quorum;
+use duress_sim::{Ended, SimPlan, SimRun};
+use duress_standard_workloads::{lock, set};
+use duress_workload_api::Chosen;
+
+const SEEDS: u64 = 10;
+
+/// A name, a change to the default plan, and the expected fingerprint of all its runs.
+type Case = (&'static str, fn(&mut SimPlan), u64);
+
+const CASES: &[Case] = &[
+    ("default", |_| {}, 0xb202ab90c9a4ea18),
+    ("quorum first", |plan| plan.course.heal_first = Some(2), 0x3c1d780d711dc11b),
+    ("minority first", |plan| plan.course.heal_first = Some(1), 0x201a3adae8890663),
+    ("recovery timeout", |plan| plan.course.recovery = Duration::from_millis(30), 0x04a3254548e59744),
+    ("operation limit", |plan| plan.course.max_operations = 20, 0xb8a02967e0ccf900),
+    ("minimum time", |plan| plan.course.min_time = plan.course.time, 0xa665e575ab50e9fb),
+    ("no slots", |plan| plan.course.concurrency = 0, 0x30ef919ab2152edb),
+    ("one serving node", |plan| (plan.course.asked, plan.course.heal_first) = (1, Some(2)), 0x2cbe1ce6367e7bfe),
+    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x94903bc8b45ed79f),
+    (
+        "packet loss",
+        |plan| (plan.network.loss, plan.course.recovery) = (0.2, Duration::from_secs(2)),
+        0x3802f5353eb01ffc,
+    ),
+];
+
+/// Runs three targets, each with a different workload.
+fn simulate(seed: u64, change: fn(&mut SimPlan)) -> [SimRun; 3] {
+    let mut plan = SimPlan::new(3, 4, Duration::from_secs(2), Seed(seed));
+    plan.course.schedule = all_faults(&plan, true);
+    let mut registers = registers(&plan, 60);
+    let mut sets = workload(&plan, &Chosen::new(&set::Plug, &[("rate", 50.0.into())]));
+    let mut locks = workload(&plan, &Chosen::new(&lock::Plug, &[]));
+    change(&mut plan);
+    let fenced = primary_backup::Config { failover: Failover::Fenced, ..primary_backup::Config::new(3, Seed(seed)) };
+    [
+        paxos_world().run(&plan, &paxos_config(seed, 3), &mut *sets),
+        primary_backup_world().run(&plan, &fenced, &mut *registers),
+        quorum_world().run(&plan, &quorum::Config::new(3, 2, 2, Seed(seed)), &mut *locks),
+    ]
+}
+
+/// Folds a run's trace hash, event count, ending and history into `hash`.
+fn fingerprint(hash: Seed, run: SimRun) -> Seed {
+    let ending = match &run.ended {
+        Ended::Complete { recovery, converged } => format!("complete {recovery:?} {converged}"),
+        Ended::Unavailable { away, stuck } => format!("unavailable {away:?} {stuck:?}"),
+        Ended::NeverServed => "never served".to_owned(),
+        other => panic!("the run was cut short: {other:?}"),
+    };
+    let mut text = format!("{} {} {ending}\n", run.trace_hash, run.stats.events).into_bytes();
+    for event in &run.events {
+        jsonl::write(event, &mut text).unwrap();
+    }
+    hash.derive(&String::from_utf8_lossy(&text))
+}
+
+#[test]
+fn traces_and_histories_are_unchanged() {
+    let mut changed = Vec::new();
+    for (name, change, expected) in CASES {
+        let Seed(actual) = (0..SEEDS).flat_map(|seed| simulate(seed, *change)).fold(Seed(0), fingerprint);
+        if actual != *expected {
+            changed.push(format!("{name}: {actual:#018x}"));
+        }
+    }
+    assert!(changed.is_empty(), "fingerprints changed:\n{}", changed.join("\n"));
+}

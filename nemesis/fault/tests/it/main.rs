@@ -1,0 +1,6 @@
+//! Property tests of faults, plans and triggers.
+
+mod kinds;
+mod plan;
+mod resolve;
+mod trigger;

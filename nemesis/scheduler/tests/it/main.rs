@@ -1,0 +1,5 @@
+//! Tests of the fault scheduler against a fake driver.
+
+mod fake_driver;
+mod fault_states;
+mod quorum;

@@ -1,0 +1,6 @@
+//! Tests of the standard workloads against in-memory services.
+
+mod checkers;
+mod fake_service;
+mod generators;
+mod requests;
