@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checkers::{Class, Report, Verdict};
+use duress_checker_api::{Class, Report, Verdict};
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
 /// The history, if an element was not added where an add answered `false`; else it was there already. `None` where none did.

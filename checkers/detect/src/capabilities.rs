@@ -1,15 +1,14 @@
 //! Tells which settings a checker obeys.
 
-use duress_checkers::Judge;
-use duress_checkers::models::transactions::ISOLATION;
-use duress_checkers::transactions::{Level, Levels};
+use duress_checker_api::Judge;
+use duress_checker_api::isolation::{ISOLATION, Level, Levels};
 
 /// Models that check linearizability, which is strict serializability of single operations.
 const LINEARIZABLE: [&str; 5] = ["register", "cas-register", "multi-register", "linearizable", "kv"];
 
 /// Whether a checker declares a scenario option. A plugin's checker may read any setting, so it gets all of them.
 pub fn has_option(checker: &dyn Judge, option: &str) -> bool {
-    let built_in = duress_checkers::named(checker.name());
+    let built_in = duress_catalog::named(checker.name());
     built_in.is_none_or(|built_in| built_in.options().iter().any(|declared| declared.name == option))
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use duress_checkers::models::locks;
 use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
 /// Models of which the first that there is stands for all.
@@ -55,7 +54,7 @@ impl Look<'_> {
             results.filter(|result| **result != Value::Nil)
         };
         let written = || operations.iter().filter(|o| matches!(o.op.f, Function::Write | Function::Put));
-        let granted = || operations.iter().filter(|o| locks::acquires(&o.op.f) == Some(true));
+        let granted = || operations.iter().filter(|o| duress_checker_api::operation::acquires(&o.op.f) == Some(true));
         let is_micro = |value: &Value| match value.as_sequence() {
             Some([]) | None => false,
             Some(items) => items.iter().all(|item| matches!(item.as_sequence(), Some([Value::Keyword(_), _, _]))),
@@ -90,12 +89,11 @@ impl Look<'_> {
             appends: micro(&["append"]),
             adds: micro(&["add"]),
             sends: micro(&["send", "poll"]),
-            locks: operations.iter().any(|o| locks::acquires(&o.op.f).is_some()),
+            locks: operations.iter().any(|o| duress_checker_api::operation::acquires(&o.op.f).is_some()),
             // What was said with the question is no token, and 0 and 1 are no and yes.
-            tokens: granted()
-                .filter(|o| o.result.as_ref() != Some(&o.op.value))
-                .filter_map(|o| o.result.as_ref())
-                .any(|result| locks::token(result).is_some() && !matches!(result, Value::Int(0 | 1))),
+            tokens: granted().filter(|o| o.result.as_ref() != Some(&o.op.value)).filter_map(|o| o.result.as_ref()).any(
+                |result| duress_checker_api::operation::token(result).is_some() && !matches!(result, Value::Int(0 | 1)),
+            ),
             modes: granted().any(|o| matches!(&o.op.value, Value::Keyword(mode) if mode == "read" || mode == "write")),
             again: again(history),
             finals: history.account.final_from.is_some(),
@@ -248,7 +246,7 @@ fn rewritten(history: &Imported) -> bool {
 fn again(history: &Imported) -> bool {
     let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
     history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {
-        let Some(takes) = locks::acquires(&operation.op.f) else { return false };
+        let Some(takes) = duress_checker_api::operation::acquires(&operation.op.f) else { return false };
         holds.insert((operation.process, operation.op.key.as_ref()), takes) == Some(true) && takes
     })
 }

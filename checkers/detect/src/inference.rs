@@ -1,6 +1,7 @@
 //! Chooses the models that fit the operations of a history.
 
-use duress_checkers::{Initial, Judge, Settings, models};
+use duress_catalog::models;
+use duress_checker_api::{Initial, Judge, Settings};
 use duress_core::history::Imported;
 
 use crate::capabilities::checks_levels;

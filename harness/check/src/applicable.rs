@@ -1,7 +1,7 @@
 //! Refuses options that the reader or the chosen checkers would not obey.
 
-use duress_checkers::transactions::{KeyOrder, Levels};
-use duress_checkers::{Judge, Settings};
+use duress_checker_api::isolation::{KeyOrder, Levels};
+use duress_checker_api::{Judge, Settings};
 use duress_core::history::{Failed, Format, Imported, NilRead};
 use duress_detect::{checks_levels, has_option};
 use duress_formats::{Field, Keys, Order};

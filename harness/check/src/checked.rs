@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checkers::{Budget, Report, Results};
+use duress_checker_api::{Budget, Report, Results};
 use duress_core::history::packed::Compact;
 use duress_core::history::{Format, Imported};
 

@@ -1,6 +1,7 @@
 //! Combines the reports of several inferred models into one.
 
-use duress_checkers::{Class, Report, Verdict, models};
+use duress_catalog::models;
+use duress_checker_api::{Class, Report, Verdict};
 use duress_detect::Guess;
 
 use crate::ModelCheck;

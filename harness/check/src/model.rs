@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 
 use crate::Error;
 
@@ -29,7 +29,7 @@ impl Model {
     /// # Errors
     /// If no built-in checker has this name.
     pub fn named(name: &str) -> Result<Model, Error> {
-        Model::among(name, &duress_checkers::all().collect::<Vec<_>>())
+        Model::among(name, &duress_catalog::all().collect::<Vec<_>>())
     }
 
     /// Looks up a checker in a registry of all built-in checkers and plugins. A built-in checker takes precedence.
@@ -38,7 +38,7 @@ impl Model {
     /// If no checker has this name.
     pub fn among(name: &str, registry: &[&'static dyn Judge]) -> Result<Model, Error> {
         let plugin = || registry.iter().copied().find(|checker| checker.name() == name).map(Model::from);
-        duress_checkers::named(name).map(Model::built_in).or_else(plugin).ok_or_else(|| {
+        duress_catalog::named(name).map(Model::built_in).or_else(plugin).ok_or_else(|| {
             let names: Vec<&str> = registry.iter().map(|checker| checker.name()).collect();
             Error::Usage(format!("there is no model {name:?}; there are {}", names.join(", ")))
         })

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checkers::transactions::Levels;
-use duress_checkers::{Budget, Initial, Judge, Settings};
+use duress_checker_api::isolation::Levels;
+use duress_checker_api::{Budget, Initial, Judge, Settings};
 use duress_core::history::{Failed, Format, NilRead};
 use duress_formats::Order;
 

@@ -48,7 +48,6 @@ pub use duress_core::history::{
 pub use self::conventions::states_conventions;
 pub use self::detect::detect;
 pub use self::error::ReadError;
-pub use self::fast_path as plain;
 pub use self::input::directory::{is_history_directory, open_directory};
 pub use self::input::source::MAX_ENTRY;
 pub use self::merge::merge;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
-use duress_checkers::{Budget, Results, Verdict};
+use duress_checker_api::{Budget, Results, Verdict};
 use duress_core::history::packed::Compact;
 use duress_core::history::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
 
@@ -146,12 +146,12 @@ impl Checked<'_> {
     }
 
     /// The operations that show what a report says.
-    fn timeline(&self, report: &duress_checkers::Report) -> Timeline {
+    fn timeline(&self, report: &duress_checker_api::Report) -> Timeline {
         Timeline::new(&self.history.operations, self.history.conventions, &self.core(report))
     }
 
     /// Where the operations of a report's core stand.
-    fn core(&self, report: &duress_checkers::Report) -> Vec<usize> {
+    fn core(&self, report: &duress_checker_api::Report) -> Vec<usize> {
         report.core.iter().map(|at| self.place(*at)).collect()
     }
 
@@ -165,7 +165,7 @@ impl Checked<'_> {
     }
 
     /// What the processes of a report's operations are called in the history, where they have names.
-    fn names(&self, report: &duress_checkers::Report) -> Vec<String> {
+    fn names(&self, report: &duress_checker_api::Report) -> Vec<String> {
         let mut processes: Vec<_> =
             self.core(report).into_iter().filter_map(|at| self.history.operations.get(at)).collect();
         processes.sort_by_key(|operation| operation.process);
@@ -273,7 +273,7 @@ impl Checked<'_> {
                 })
             })
             .collect();
-        let core = |report: &duress_checkers::Report| -> Vec<_> {
+        let core = |report: &duress_checker_api::Report| -> Vec<_> {
             let rows = self.timeline(report).rows.into_iter();
             rows.map(|row| {
                 serde_json::json!({

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use duress_checkers::Run;
+use duress_checker_api::Run;
 use duress_core::history::{Host, Time};
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::io::IsTerminal;
 
-use duress_checkers::{Class, Report, Results, Table, Verdict};
+use duress_checker_api::{Class, Report, Results, Table, Verdict};
 use tabled::builder::Builder;
 use tabled::settings::peaker::Priority;
 use tabled::settings::{Style, Width};

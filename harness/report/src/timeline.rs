@@ -1,6 +1,6 @@
 //! The operations that show a violation, as intervals that overlap where they did.
 
-use duress_checkers::{DeadEnd, Report};
+use duress_checker_api::{DeadEnd, Report};
 use duress_core::history::{Conventions, Known, Operation, Outcome, Value};
 
 /// No timeline has more operations: beyond that nobody sees anything.

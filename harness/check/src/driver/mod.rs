@@ -6,13 +6,11 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_checkers::models::registers::{self, Long};
-use duress_checkers::models::{containers, transactions};
-use duress_checkers::wgl::Limit;
-use duress_checkers::{Budget, Class, Initial, Judge, Report, Results, Run, Settings, Verdict};
+use duress_checker_api::{Budget, Class, Initial, Judge, Limit, Report, Results, Run, Settings, Verdict};
 use duress_core::history::packed::Compact;
 use duress_core::history::{Format, Imported};
 use duress_detect::{Guess, ambiguity};
+use duress_linearizability::registers::{self, Long};
 
 use crate::combine::combine;
 use crate::timer::Timer;
@@ -76,7 +74,7 @@ fn out_of_time(checker: &str, during: &str) -> Report {
 pub(crate) fn unfinished(history: &Imported) -> Option<Report> {
     match history.format {
         _ if history.account.excerpt => None,
-        Format::JsonLines => duress_checkers::unfinished(&Run::imported(history)),
+        Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)),
         _ => history.truncated.then(|| {
             Report::unknown("complete", Class::Inconclusive, "The history was converted from a run that was cut short.")
         }),
@@ -150,9 +148,11 @@ fn with_time(settings: &Settings, time: Duration) -> Settings {
 fn check_packed(model: &str, history: &Compact, settings: &Settings, timer: Timer) -> Option<Report> {
     let remaining = || with_time(settings, timer.remaining());
     if let Some(plain) = history.transactions() {
-        return transactions::plain(model, plain, &remaining()).map(|(report, _)| report);
+        return duress_isolation::checker::plain(model, plain, &remaining()).map(|(report, _)| report);
     }
-    let Some(plain) = history.registers() else { return containers::check_packed(model, history, &remaining()) };
+    let Some(plain) = history.registers() else {
+        return duress_catalog::models::check_packed(model, history, &remaining());
+    };
     Some(match registers::plain(model, &plain, &remaining())? {
         Long::Told(report) => *report,
         Long::Invalid(keys) => {
@@ -168,7 +168,7 @@ fn check_expanded(model: &dyn Judge, history: &Compact, settings: &Settings, tim
     let history = history.expanded();
     let account = &history.account;
     let run = Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) };
-    let report = duress_checkers::judge(model, &run, &with_time(settings, timer.remaining()));
+    let report = duress_checker_api::judge(model, &run, &with_time(settings, timer.remaining()));
     if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }

@@ -1,10 +1,10 @@
 //! Checks of packed histories against checks of their operations, and the time budget of reading.
 
-use duress_checkers::generate::{self, Request};
-use duress_checkers::models;
-use duress_checkers::transactions::{Level, Levels};
+use duress_catalog::models;
+use duress_checker_api::isolation::{Level, Levels};
 use duress_core::seed::Seed;
 use duress_formats::compact;
+use duress_synth::Request;
 
 use super::*;
 use crate::ReadOptions;
@@ -12,7 +12,8 @@ use crate::ReadOptions;
 /// A generated history in a text that is long enough to be packed.
 fn packed(model: &str, request: &Request, format: Format) -> Compact {
     let mut text = Vec::new();
-    duress_formats::write(&generate::imported(model, Seed(1), request).unwrap().history, format, &mut text).unwrap();
+    duress_formats::write(&duress_synth::imported(model, Seed(1), request).unwrap().history, format, &mut text)
+        .unwrap();
     text.resize(text.len() + (512 << 10), b'\n');
     compact::read(&text[..], None, &ReadOptions::default()).unwrap()
 }

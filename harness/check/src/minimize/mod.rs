@@ -5,7 +5,7 @@ mod rename;
 
 use std::time::Duration;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_core::history::Imported;
 use duress_detect::Guess;
 
@@ -90,9 +90,9 @@ fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model,
 
 #[cfg(test)]
 mod tests {
-    use duress_checkers::generate::{self, Request};
     use duress_core::seed::Seed;
     use duress_formats::{Options, read};
+    use duress_synth::Request;
 
     use super::*;
 
@@ -115,12 +115,12 @@ mod tests {
     #[test]
     fn no_step_makes_a_valid_history_invalid() {
         let others = [("queue", "total-queue"), ("counter", "counter-bounds"), ("register", "sequential")];
-        for (model, judge) in generate::models().into_iter().map(|model| (model, model)).chain(others) {
+        for (model, judge) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
             let (judge, time) = (&Model::named(judge).unwrap(), Duration::from_secs(60));
             let mut valid = 0;
             for seed in 0..20 {
                 let request = Request { operations: 10 + 2 * seed as u32, failed: 0.05, ..Request::default() };
-                let history = generate::imported(model, Seed(seed), &request).unwrap().history;
+                let history = duress_synth::imported(model, Seed(seed), &request).unwrap().history;
                 if judged(judge, &history, time) == Verdict::Valid {
                     let mut work = Reduction::new(judge, &history, time);
                     work.all();

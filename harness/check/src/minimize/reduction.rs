@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use duress_checkers::{Budget, Run, Settings, Verdict};
+use duress_checker_api::{Budget, Run, Settings, Verdict};
 use duress_core::history::{EventKind, Failed, Imported, Operation, Outcome, Value};
 
 use crate::Model;
@@ -26,7 +26,7 @@ const EVENTUAL: [&str; 8] =
 
 pub(super) fn judged(judge: &Model, history: &Imported, time: Duration) -> Verdict {
     let settings = Settings { budget: Budget { time, ..Budget::default() }, ..Settings::default() };
-    duress_checkers::judge(judge.checker(), &Run::imported(history), &settings).verdict
+    duress_checker_api::judge(judge.checker(), &Run::imported(history), &settings).verdict
 }
 
 pub(super) struct Reduction<'a> {

@@ -1,6 +1,6 @@
 //! Findings as GitHub's workflow commands: lines of a log that the host shows beside the code.
 
-use duress_checkers::{Class, Verdict};
+use duress_checker_api::{Class, Verdict};
 
 use super::Told;
 

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 use quick_xml::{ElementWriter, Writer};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 
 use super::{Told, word};
 use crate::text::markdown as escaped;

@@ -13,7 +13,7 @@ pub use junit::junit;
 pub use markdown::markdown;
 pub use sarif::sarif;
 
-use duress_checkers::{Class, Results, Verdict};
+use duress_checker_api::{Class, Results, Verdict};
 
 /// What a machine is told of a run, a hunt, or an entry of a suite.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +58,7 @@ pub struct Promise {
 impl Promise {
     /// Those of judged results.
     pub fn of(results: &Results) -> Vec<Promise> {
-        let promise = |report: &duress_checkers::Report| Promise {
+        let promise = |report: &duress_checker_api::Report| Promise {
             name: report.checker.to_string(),
             verdict: report.verdict,
             class: report.class,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checkers::{Class, Verdict};
+use duress_checker_api::{Class, Verdict};
 use serde_json::{Value, json};
 
 use super::{Told, encoded, word};

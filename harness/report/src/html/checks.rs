@@ -1,6 +1,6 @@
 //! The section of a page with each checker's report.
 
-use duress_checkers::{Report, Results, Run, Table, Verdict};
+use duress_checker_api::{Report, Results, Run, Table, Verdict};
 use duress_core::history::{Operation, Outcome};
 use maud::{Markup, html};
 

@@ -1,6 +1,6 @@
 //! A cycle as a picture: who comes before whom, and why.
 
-use duress_checkers::Drawing;
+use duress_checker_api::Drawing;
 use maud::{Markup, html};
 
 use crate::markup::px;

@@ -1,6 +1,6 @@
 //! SVG pictures of intervals in lanes: the operations of a counterexample, or the holders of a resource.
 
-use duress_checkers::Bar;
+use duress_checker_api::Bar;
 use duress_core::history::{Outcome, Time};
 use maud::{Markup, html};
 

@@ -9,7 +9,7 @@ mod graph;
 mod intervals;
 mod sections;
 
-use duress_checkers::{Results, Run, Verdict};
+use duress_checker_api::{Results, Run, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
@@ -195,22 +195,12 @@ pub fn page(checked: &Checked<'_>) -> String {
     .with_chart(Chart::of(&run, source, &checked.results.reports))
 }
 
-/// Text that can't become anything else in HTML or XML, in an element or an attribute. What XML can't hold is
-/// replaced.
-pub struct Escaped<'a>(pub &'a str);
-
-impl std::fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&escape(self.0))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::time::Duration;
 
-    use duress_checkers::{Budget, Report, Results};
+    use duress_checker_api::{Budget, Report, Results};
     use duress_formats::{Options, compact};
 
     fn judged(text: &str, core: Vec<usize>, look: impl FnOnce(&Checked<'_>)) {

@@ -1,6 +1,6 @@
 //! The time axis of a chart.
 
-use duress_checkers::Run;
+use duress_checker_api::Run;
 use duress_core::history::packed::Outline;
 use duress_core::history::{Moment, Time};
 

@@ -11,7 +11,7 @@ pub(super) mod source;
 
 use std::collections::BTreeMap;
 
-use duress_checkers::{Bar, FaultSpan, Report, Run, Verdict};
+use duress_checker_api::{Bar, FaultSpan, Report, Run, Verdict};
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
 
