@@ -3,8 +3,6 @@
 use std::io::Write;
 use std::process::{Output, Stdio};
 
-use duress_checkers::generate;
-
 use crate::support::{binary, root};
 
 fn run_with_input(args: &[&str], input: &[u8]) -> Output {
@@ -144,8 +142,8 @@ fn converting_keeps_verdicts_or_says_what_is_lost() {
 #[test]
 fn generated_histories_are_judged_as_their_label_says() {
     let mut formats = ["json", "edn", "jsonl"].into_iter().cycle();
-    for model in generate::models() {
-        let anomalies = generate::anomalies(model).unwrap();
+    for model in duress_synth::models() {
+        let anomalies = duress_synth::anomalies(model).unwrap();
         for anomaly in std::iter::once(None).chain(anomalies.iter().map(|(name, _)| Some(*name))) {
             let format = formats.next().unwrap();
             let mut args = vec!["generate", "--model", model, "--ops", "40", "--seed", "5", "--format", format];

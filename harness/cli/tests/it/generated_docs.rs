@@ -144,7 +144,7 @@ fn the_table_of_models_is_up_to_date() {
     let (before, rest) = written.split_once("<!-- models -->\n").unwrap();
     let (_, after) = rest.split_once("<!-- /models -->").unwrap();
     let mut table = String::from("| `--model` | what it knows |\n|---|---|\n");
-    for model in duress_checkers::models::all() {
+    for model in duress_catalog::models::all() {
         table.push_str(&format!("| `{}` | {} |\n", model.name(), model.about().replace('|', "\\|")));
     }
     assert_fresh(&file, &written, format!("{before}<!-- models -->\n{table}<!-- /models -->{after}"));

@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
-use duress_checker_api::Judge;
-use duress_checker_api::linearizable::Linearizable;
-use duress_checker_api::register::RegisterOp;
+use duress_checker_api::{Judge, RegisterOp};
 use duress_core::history::{Completion, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;
+use duress_linearizability::registers::Linearizable;
 use duress_workload_api::{Generator, Next, Size, Slot, Workload};
 
 /// The workloads of this crate.

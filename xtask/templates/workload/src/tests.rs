@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::register::RegisterOp;
+use duress_checker_api::RegisterOp;
 use duress_core::history::{Process, Value};
 use duress_core::plugin::Opts;
 use duress_core::seed::Seed;

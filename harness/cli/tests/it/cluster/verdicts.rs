@@ -1,6 +1,6 @@
 //! A valid verdict covers only what was examined, and a misconfigured scenario is reported as such.
 
-use duress_checkers::{Report, Results, Verdict};
+use duress_checker_api::{Report, Results, Verdict};
 use duress_testkit::requires;
 use tempfile::TempDir;
 

@@ -23,7 +23,7 @@ fn hunt(args: &[&str], out: &Path) -> (Option<i32>, serde_json::Value) {
 }
 
 /// Long enough for shrinking to finish, so that its result does not depend on the load of the machine.
-const SHRINK_LIMIT: &str = "4m";
+const SHRINK_LIMIT: &str = "15m";
 
 /// Hunts, expects a finding that shrinks well, and replays it.
 fn found(args: &[&str]) -> serde_json::Value {

@@ -9,5 +9,5 @@ pub(crate) fn with_plugs<T>(then: impl FnOnce(&Plugs<'_>) -> T) -> T {
     let own =
         duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
     let workloads: Vec<_> = duress_standard_workloads::plugs().iter().copied().chain(own).collect();
-    then(&Plugs { targets: &targets, workloads: &workloads, judges: duress_checkers::plugs() })
+    then(&Plugs { targets: &targets, workloads: &workloads, judges: duress_catalog::plugs() })
 }
