@@ -1,87 +1,118 @@
-//! Duress for a system of your own: bring the protocol, get the harness.
+//! Jepsen-style fault injection and deterministic simulation, callable from a `#[test]`.
 //!
-//! You write your protocol as a state machine and one call of [`main`]. Your program then deploys a
-//! cluster of it, drives clients at it, partitions, crashes and pauses it, records what clients saw,
-//! and judges it. The same scenarios run in a deterministic simulator, thousands in a second, which
-//! finds a violation, makes it small and repeats it exactly.
-//!
-//! | you write | you get |
-//! |---|---|
-//! | [`Machine`](machine::Machine): what a node does with an input | real processes with disk, network and clocks; the same node in the simulator |
-//! | [`Protocol`](machine::Protocol): its requests and answers in the words of histories | clients, workloads and judges |
-//! | [`Target`](plug::Target): its name, options and promises | `--target`, `--set`, located errors in scenario files, `list` |
-//!
-//! # A whole example
-//!
-//! Registers that one node keeps and all others mirror. Reads are answered by the keeper, or, if one
-//! asks for it, by every node. This is `examples/own-system`, a package of its own:
-//!
-//! ```toml
-//! [dependencies]
-//! duress = { path = "…/harness/duress" }
-//! serde = { version = "1", features = ["derive"] }
-//! ```
+//! Write your protocol as a state machine (see [`target`]). Duress runs a cluster of it, drives clients against it,
+//! injects partitions, crashes, disk faults and clock skew, and checks the recorded history.
 //!
 //! ```no_run
-#![doc = include_str!("../../../examples/own-system/src/main.rs")]
+//! use duress::{HuntOptions, Verdict};
+//! # static TARGETS: duress::Targets = &[];
+//!
+//! let scenario = duress::scenario(TARGETS).nodes(3).faults(&["crash", "pause"]);
+//! let hunt = duress::hunt(&scenario, &HuntOptions::seeds(1_000))?;
+//! assert_eq!(hunt.verdict, Verdict::Valid, "{hunt}");
+//! # Ok::<(), duress::Error>(())
 //! ```
 //!
-//! # What it can do now
+//! If the assertion fails, its message has the seed and a minimized counterexample. `examples/own-system` and
+//! `examples/raft-rs` in the repository are complete packages.
 //!
-//! | command | |
-//! |---|---|
-//! | `own-system run --time 10s` | ten seconds of work and faults on real processes, each in a namespace of its own; needs no root |
-//! | `own-system hunt` | many seeds in the simulator: nothing is found |
-//! | `own-system hunt --set target.reads=anywhere` | a stale read, made as small as it gets, with a file that repeats it |
-//! | `own-system replay FILE --trace` | the same run again, message by message |
-//! | `own-system run scenario.yaml` | a scenario: target, workload, faults and limits in one file |
-//! | `own-system model mirrors` | every state that a tiny cluster can reach |
-//! | `own-system check RUN` | a stored run judged again; histories of other tools, too |
-//! | `own-system list` | targets with their options, workloads, faults, judges |
+//! # Functions and features
 //!
-//! Exit codes are stable: 0 valid, 1 invalid, 2 unknown, 254 the harness or the infrastructure failed,
-//! 255 usage or configuration error. `--json` prints results for machines.
+//! | function | purpose | feature |
+//! |---|---|---|
+//! | [`hunt`] | simulate many seeds, and shrink each violation | |
+//! | [`replay`] | simulate a violation again, exactly | |
+//! | `model_check` | explore every state of a small cluster | `model-check` |
+//! | `check`, `check_run` | check a history from Duress or another tool, or a stored run | `formats` |
+//! | `run` | run a scenario on real processes | `run` |
+//! | `main` | give your binary the whole command line | `cli` |
 //!
-//! # What a machine must keep to
+//! `cli` is the default, includes all other features and needs Linux. With `default-features = false`, only the
+//! simulator, the workloads and the checkers are built.
 //!
-//! - It is a pure function: no clock, thread, socket, random stream or order of a hash map inside. Time
-//!   comes with each input, a seed with the configuration.
-//! - [`Input::Started`](machine::Input::Started) comes first, with what the log held. A crash takes
-//!   whatever was not durable; [`Journal`](machine::Journal) holds answers back until what they
-//!   speak of is on disk.
-//! - Messages may be lost, late, repeated, and out of order between two connections.
-//! - A refusal says what it means by its [`Disposition`](machine::client::Disposition): whether it
-//!   certainly did not happen, and whom to ask instead. If in doubt, it is unknown: *unknown never
-//!   becomes failed*.
+//! Apart from `main`, these functions print nothing, never exit, and leave no files unless an option names a directory.
+//! They share no state, so tests with different targets can run in parallel. A violation is a [`Verdict`]; an [`Error`]
+//! means that the test could not be executed. A panic in a simulated node is a violation, and the process's panic hook
+//! sees it too.
 //!
-//! What a target serves decides which workloads can be run: [`Facts::functions`](plug::Facts) names its
-//! operations, and `list workloads` those that each workload asks for.
+//! The simulator is much faster with optimizations, so set `opt-level = 1` or higher in `[profile.dev]`.
 //!
-//! # More than a target
+//! # Other plugins
 //!
-//! [`Plugs`] takes workloads, judges and back ends of your own, too. The program starts itself again as
-//! nodes, as client hosts and as the harness inside a sandbox, so nothing may come before [`main`]: no
-//! thread, no output, no reading of arguments.
+//! To check a history against your own sequential specification, implement [`linearizability::Model`].
+//!
+//! [`Plugins`] also registers your own [workloads](workload), [checkers](checker) and [backends](deploy). Every function
+//! that takes [`Targets`] takes `Plugins` too.
 
-pub use duress_backend as backend;
-pub use duress_checkers as checkers;
-pub use duress_commands::{Kits, Plugs, built_from, main};
-pub use duress_history as history;
-pub use duress_kit as kit;
-pub use duress_machine as machine;
-pub use duress_plug as plug;
-pub use duress_workloads as workloads;
+mod builder;
+#[cfg(feature = "formats")]
+mod checking;
+#[cfg(feature = "cli")]
+mod cli;
+mod plugins;
+#[cfg(feature = "run")]
+mod real;
+#[cfg(feature = "cli")]
+mod released;
+#[cfg(any(feature = "formats", feature = "run"))]
+mod report;
+mod simulation;
+pub mod target;
 
-/// All that a target is written with.
-pub mod prelude {
-    pub use duress_history::{Function, Op, Value};
-    pub use duress_kit::{Kit, Machines};
-    pub use duress_machine::client::{Answer, Disposition};
-    pub use duress_machine::{
-        Asker, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, Reading, Reply, RequestId,
-        Role, RoleName, Status,
-    };
-    pub use duress_plug::{Bug, Facts, Group, Opt, Opts, Problem, Target};
+pub use builder::{ScenarioBuilder, scenario};
+pub use duress_checker_api::{Results, Verdict};
+pub use duress_core::seed::Seed;
+pub use duress_engine::hunt::{Finding, HuntOptions, HuntReport};
+pub use duress_engine::program::built_from;
+pub use duress_engine::replay::{ReplayOptions, ReplayReport};
+pub use duress_engine::{Engine, Failure as Error};
+pub use duress_hunt::{Divergence, Hunted, Property, Repro, Shrunk, Violation};
+pub use duress_linearizability as linearizability;
+pub use duress_scenario::Scenario;
+pub use plugins::{Plugins, Targets};
+pub use simulation::{hunt, read_repro, replay};
+pub use smol_str::SmolStr;
+pub use {serde, serde_json};
 
-    pub use crate::Kits;
+#[cfg(feature = "cli")]
+pub use cli::main;
+#[cfg(feature = "run")]
+pub use real::{RunOptions, run};
+#[cfg(feature = "cli")]
+pub use released::{Kits, Plugs, backend, checkers, history, kit, machine, plug, prelude, workloads};
+#[cfg(any(feature = "formats", feature = "run"))]
+pub use report::CheckReport;
+#[cfg(feature = "formats")]
+pub use {
+    checking::{check, check_run},
+    duress_check::{Input as CheckInput, Model as CheckModel, Options as CheckOptions},
+    duress_formats as formats,
+};
+#[cfg(feature = "model-check")]
+pub use {
+    duress_engine::model_check::{ModelCheckOptions, ModelCheckReport},
+    duress_model_check as model_checker,
+    simulation::model_check,
+};
+
+/// The types that all plugins share: histories, option definitions and seeds.
+pub mod types {
+    pub use duress_core::{history, plugin, seed};
+}
+
+/// The workload traits, and the built-in workloads.
+pub mod workload {
+    pub use duress_standard_workloads as standard;
+    pub use duress_workload_api::*;
+}
+
+/// The checker trait, its reports, and the built-in checkers.
+pub mod checker {
+    pub use duress_catalog as catalog;
+    pub use duress_checker_api::*;
+}
+
+/// The traits of a backend, which provides hosts for real processes.
+pub mod deploy {
+    pub use duress_deploy_api::*;
 }

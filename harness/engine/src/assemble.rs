@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use duress_adapter::Kit;
-use duress_checkers::node_ends::NodeEnds;
-use duress_checkers::service_level::ServiceLevel;
-use duress_checkers::{Judge, Part, Run};
+use duress_checker_api::{Judge, Part, Run};
 use duress_core::history::{Op, Operation};
 use duress_core::seed::Seed;
 use duress_fault::Kind;
+use duress_health::crashes::NodeEnds;
+use duress_health::service_level::ServiceLevel;
 use duress_scenario::{Faults, Limits, Scenario};
 use duress_target_api::client::Policy;
 use duress_workload_api::{Chosen, Generator, Size};
@@ -167,13 +167,13 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, hand: Option<&Run<'_>>) ->
             .map(|one| engine.checker(one.name(), &one.options).expect("a judge of this program"))
             .collect(),
     };
-    let mut checkers = duress_checkers::of_a_run(own, scenario.target.leads(), scenario.limits.min_ok);
+    let mut checkers = duress_catalog::of_a_run(own, scenario.target.leads(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;
     if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {
         checkers.push(Box::new(ServiceLevel { min_available, max_latency, max_messages }));
     }
     if scenario.target.kind() == "maelstrom" {
-        checkers.extend(duress_checkers::maelstrom::checkers(scenario.target.options()));
+        checkers.extend(duress_health::maelstrom::checkers(scenario.target.options()));
     }
     if engine.target_of(scenario).is_ok_and(runs_programs) {
         checkers.push(Box::new(NodeEnds));

@@ -5,7 +5,7 @@ mod recheck;
 
 use std::io::BufReader;
 
-use duress_checkers::{Budget, Judge, Results, Run, Settings, check_all};
+use duress_checker_api::{Budget, Judge, Results, Run, Settings, check_all};
 use duress_core::history::jsonl::{self, Stored};
 use duress_scenario::Scenario;
 

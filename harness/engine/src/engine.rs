@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use duress_adapter::Kit;
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::plugin::{self, Opts};
 use duress_deploy_api::Backend;
 use duress_scenario::Scenario;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 
 /// The exit code of a command line that asks for what can't be.
 pub const USAGE: u8 = 255;

@@ -6,9 +6,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checkers::log_patterns::{self, Log, Search};
-use duress_checkers::{Class, Report, Run};
+use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Phase;
+use duress_health::log_patterns::{self, Log, Search};
 use duress_scenario::Scenario;
 
 use crate::RunDir;

@@ -1,7 +1,7 @@
 //! The plugins that scenarios can name.
 
 use duress_adapter::Kit;
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_deploy_api::Backend;
 use duress_workload_api::Workload;
 
@@ -24,7 +24,7 @@ impl Registry {
         Registry {
             targets: Vec::new(),
             workloads: duress_standard_workloads::ALL.to_vec(),
-            checkers: duress_checkers::all().collect(),
+            checkers: duress_catalog::all().collect(),
             backends: Vec::new(),
         }
     }

@@ -23,8 +23,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checkers::mutex::LockOp;
-use duress_checkers::register::RegisterOp;
+use duress_checker_api::{LockOp, RegisterOp};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::duration;
 use duress_scenario::{Faults, Scenario};

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use duress_adapter::{Kit, Simulated};
-use duress_checkers::Judge;
-use duress_checkers::faults::FaultsProven;
-use duress_checkers::service_level::ServiceLevel;
-use duress_checkers::stats::Stats;
+use duress_checker_api::Judge;
 use duress_core::history::{Event, Host, Time, jsonl};
+use duress_health::faults::FaultsProven;
+use duress_health::service_level::ServiceLevel;
+use duress_health::stats::Stats;
 use duress_hunt::{Case, Done, Selected, Simulator, Step, What};
 use duress_scenario::Scenario;
 use duress_sim::{Clients, Happening, SimRun, World};

@@ -86,7 +86,7 @@ mod tests {
         let plugs = Plugs {
             targets: duress_kv::target::TARGETS,
             workloads: duress_standard_workloads::plugs(),
-            judges: duress_checkers::plugs(),
+            judges: duress_catalog::plugs(),
         };
         let scenario = Scenario::parse(text, "test", &[], &plugs).unwrap_or_else(|e| panic!("{e}"));
         let counts = with_zeros(&Coverage::default(), &scenario, &[Kind::PowerLoss]);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_checkers::{Budget, Verdict};
+use duress_checker_api::{Budget, Verdict};
 use duress_core::history::{EventKind, Outcome};
 use duress_core::seed::Seed;
 use duress_scenario::Scenario;

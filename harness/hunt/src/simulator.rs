@@ -1,6 +1,6 @@
 //! The interface through which hunts execute cases.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_scenario::Scenario;
 use duress_sim::SimRun;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use duress_checkers::{Budget, Judge, Report, Run, Verdict, check_all};
+use duress_checker_api::{Budget, Judge, Report, Run, Verdict, check_all};
 use duress_scenario::Scenario;
 use duress_sim::{Ended, SimRun};
 use smol_str::SmolStr;

@@ -14,6 +14,7 @@ mod generated_docs;
 mod histories;
 mod hunt;
 mod json;
+mod library;
 mod model;
 mod output;
 mod planted_bugs;

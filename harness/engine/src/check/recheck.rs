@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use duress_check::Location;
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_scenario::Scenario;
 
 use super::{Judged, budget_of, check};

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checkers::{Class, Report, Run};
+use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Event;
 use duress_hunt::{Found, Options, Property, Repro, Shrunk, Size, counterexample, statistics};
 use duress_scenario::Scenario;

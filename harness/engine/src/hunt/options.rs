@@ -55,6 +55,9 @@ impl HuntOptions {
 
     /// Fills in the defaults for a scenario.
     pub(super) fn resolve(&self, scenario: &Scenario) -> Result<Options, Failure> {
+        if self.seeds == Some(0) || self.jobs == Some(0) {
+            return Err(Failure::Usage("`seeds` and `jobs` must be at least 1".into()));
+        }
         let extras = match &self.also {
             None => duress_hunt::implied(scenario),
             Some(names) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_hunt::{Hunted, statistics};
 use duress_sim::Situation;
 

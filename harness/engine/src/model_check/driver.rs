@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_hunt::statistics::grouped;
 use duress_model_check::{Bounds, Nodes, Progress, Search, Small};
 use duress_scenario::Scenario;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_hunt::statistics::grouped;
 use duress_model_check::{Outcome, Stopped};
 

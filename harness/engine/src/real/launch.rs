@@ -7,7 +7,7 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use duress_checkers::{Class, Verdict};
+use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::{Backend, Inside};
 use duress_scenario::Scenario;
 

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use duress_checkers::Budget;
-use duress_checkers::engine::online::{Online, State};
-use duress_checkers::models::transactions::ISOLATION;
-use duress_checkers::register::RegisterOp;
-use duress_checkers::transactions::{Kind, Level, Levels, Limits, check_levels, read};
+use duress_checker_api::isolation::{ISOLATION, Level, Levels};
+use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::{Event, EventKind, Function, Outcome, Value, operations};
+use duress_isolation::{Kind, Limits, check_levels, read};
+use duress_linearizability::engine::online::{Online, State};
 use duress_run::Onlooker;
 use duress_scenario::Scenario;
 

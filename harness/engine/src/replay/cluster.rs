@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checkers::{Class, Results, Verdict};
+use duress_checker_api::{Class, Results, Verdict};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
 use duress_fault::{Fault, Selector, Timed, Trigger};

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_hunt::{BUDGET, Judgement, Recurrence, Repro, Simulator, Step, What, counterexample, judge, search_nearby};
 use duress_sim::SimRun;
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_core::history::Event;
 use duress_hunt::{Nearby, Step};
 

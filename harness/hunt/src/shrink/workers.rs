@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_sim::SimRun;
 use rayon::prelude::*;
 

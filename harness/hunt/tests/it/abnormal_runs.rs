@@ -4,8 +4,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use duress_checkers::wgl::Limit;
-use duress_checkers::{Budget, Class, Judge, Report, Run, Settings};
+use duress_checker_api::{Budget, Class, Judge, Limit, Report, Run, Settings};
 use duress_core::history::{Function, Op, Outcome, Process, Value};
 use duress_core::plugin::Plugs;
 use duress_hunt::{Case, Extras, Hunted, Options, Progress, Property, Simulator, Step, hunt, shrink};
@@ -183,7 +182,7 @@ fn scenario() -> Scenario {
     let plugs = Plugs {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::plugs(),
-        judges: duress_checkers::plugs(),
+        judges: duress_catalog::plugs(),
     };
     Scenario::parse(text, "toy", &[], &plugs).unwrap()
 }

@@ -34,7 +34,7 @@ fn plugs() -> Plugs<'static> {
     Plugs {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::plugs(),
-        judges: duress_checkers::plugs(),
+        judges: duress_catalog::plugs(),
     }
 }
 
