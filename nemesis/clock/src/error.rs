@@ -54,7 +54,7 @@ impl ClockError {
     pub(crate) fn kernel(step: &'static str, pid: i32, source: Errno) -> ClockError {
         match source {
             Errno::ESRCH => ClockError::Gone(pid),
-            Errno::EPERM | Errno::EACCES if crate::tracee::is_traced(pid) => ClockError::Traced(pid),
+            Errno::EPERM | Errno::EACCES if crate::procfs::is_traced(pid) => ClockError::Traced(pid),
             Errno::EPERM | Errno::EACCES => ClockError::NotAllowed(pid),
             source => ClockError::Kernel { step, pid, source },
         }

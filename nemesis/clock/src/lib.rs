@@ -30,6 +30,7 @@ mod error;
 mod host;
 mod maps;
 mod patch;
+mod procfs;
 mod stub;
 mod tracee;
 mod vdso;

@@ -1,6 +1,9 @@
 //! Which parts of a process's address space are taken.
 
-use std::fs;
+use std::{fs, io};
+
+use procfs_core::FromBufRead;
+use procfs_core::process::{MMPermissions, MMapPath, MemoryMaps};
 
 use crate::ClockError;
 
@@ -10,23 +13,27 @@ pub(crate) struct Mapping {
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) executable: bool,
-    /// The path or `[name]`; empty for anonymous memory.
-    pub(crate) name: String,
+    pub(crate) is_vdso: bool,
+    pub(crate) is_anonymous: bool,
 }
 
 pub(crate) fn of(pid: i32) -> Result<Vec<Mapping>, ClockError> {
-    let text = fs::read_to_string(format!("/proc/{pid}/maps"))
-        .map_err(|e| ClockError::file("read the memory map", pid, &e))?;
-    Ok(text.lines().filter_map(parse).collect())
+    // The paths of mapped files need not be UTF-8.
+    fs::read(format!("/proc/{pid}/maps"))
+        .and_then(|bytes| parse(&String::from_utf8_lossy(&bytes)))
+        .map_err(|e| ClockError::file("read the memory map", pid, &e))
 }
 
-fn parse(line: &str) -> Option<Mapping> {
-    let mut fields = line.split_ascii_whitespace();
-    let (start, end) = fields.next()?.split_once('-')?;
-    let executable = fields.next()?.contains('x');
-    let name = fields.nth(3).unwrap_or_default().to_string();
-    let address = |text| u64::from_str_radix(text, 16).ok();
-    Some(Mapping { start: address(start)?, end: address(end)?, executable, name })
+fn parse(text: &str) -> io::Result<Vec<Mapping>> {
+    let maps = MemoryMaps::from_buf_read(text.as_bytes()).map_err(io::Error::other)?;
+    let mappings = maps.into_iter().map(|map| Mapping {
+        start: map.address.0,
+        end: map.address.1,
+        executable: map.perms.contains(MMPermissions::EXECUTE),
+        is_vdso: map.pathname == MMapPath::Vdso,
+        is_anonymous: map.pathname == MMapPath::Anonymous,
+    });
+    Ok(mappings.collect())
 }
 
 /// Free places of `length` bytes within `reach` of `near`, the nearest first. The kernel may
@@ -57,17 +64,18 @@ mod tests {
     fn there_is_room_at_any_height() {
         let lines = "ffffb081b000-ffffb081c000 r-xp 00000000 00:00 0 [vdso]\n\
                      ffffffffff600000-ffffffffff601000 --xp 00000000 00:00 0 [vsyscall]";
-        let maps: Vec<Mapping> = lines.lines().filter_map(parse).collect();
+        let maps = parse(lines).unwrap();
         assert_eq!(gaps(&maps, maps[0].start, 0x2000, 1 << 27), [maps[0].end]);
     }
 
     #[test]
     fn lines_are_parsed_and_gaps_found() {
-        let lines = "10000-12000 r-xp 00000000 00:00 0   [vdso]\n20000-21000 rw-p 00000000 00:00 0\nrubbish\n";
-        let maps: Vec<Mapping> = lines.lines().filter_map(parse).collect();
+        let lines = "10000-12000 r-xp 00000000 00:00 0   [vdso]\n20000-21000 rw-p 00000000 00:00 0 \n";
+        assert!(parse("rubbish").is_err());
+        let maps = parse(lines).unwrap();
         assert_eq!(maps.len(), 2);
-        assert!(maps[0].executable && maps[0].name == "[vdso]");
-        assert!(!maps[1].executable && maps[1].name.is_empty());
+        assert!(maps[0].executable && maps[0].is_vdso);
+        assert!(!maps[1].executable && maps[1].is_anonymous);
         let gaps = gaps(&maps, 0x10000, 0x1000, 0x20000);
         assert_eq!(gaps[0], 0x12000, "right after the nearest mapping");
         for gap in gaps {

@@ -7,6 +7,7 @@ pub use duress_deploy_api::clocks::{Change, Reading, State};
 
 use crate::data::{self, Clock, ONE, Page, Saved, Setting};
 use crate::maps::{self, Mapping};
+use crate::procfs::parent;
 use crate::tracee::{Stopped, system_call_instruction};
 use crate::{ClockError, stub, vdso};
 
@@ -107,10 +108,6 @@ pub fn read(pid: i32) -> Result<State, ClockError> {
 /// A process and all that descend from it, in the order of their ids. Children that outlived
 /// their parent are no longer known as its.
 pub fn family(pid: i32) -> Vec<i32> {
-    let parent = |of: i32| -> Option<i32> {
-        let stat = fs::read_to_string(format!("/proc/{of}/stat")).ok()?;
-        stat.rsplit(')').next()?.split_ascii_whitespace().nth(1)?.parse().ok()
-    };
     let all: Vec<(i32, i32)> = fs::read_dir("/proc")
         .into_iter()
         .flatten()
@@ -221,7 +218,7 @@ impl Place {
     ) -> Result<Place, ClockError> {
         let maps = maps::of(pid)?;
         let wrong = |reason: String| ClockError::Vdso { pid, reason };
-        let vdso = maps.iter().find(|m| m.name == "[vdso]").ok_or_else(|| wrong("there is none".into()))?;
+        let vdso = maps.iter().find(|m| m.is_vdso).ok_or_else(|| wrong("there is none".into()))?;
         let vdso = Range { start: vdso.start, end: vdso.end };
         let length = (vdso.end - vdso.start).min(1 << 20) as usize;
         let image = read(vdso.start, length)?;
@@ -235,7 +232,7 @@ impl Place {
             .map(|to| to & !(stub::PAGE - 1))
             .filter(|page| ours(*page));
         let left_from_before = || {
-            let candidates = maps.iter().filter(|m| m.executable && m.name.is_empty());
+            let candidates = maps.iter().filter(|m| m.executable && m.is_anonymous);
             candidates.map(|m| m.start).find(|start| ours(*start))
         };
         let pages = jumps_to.or_else(left_from_before).map(Pages::at);

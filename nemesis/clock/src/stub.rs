@@ -190,17 +190,9 @@ mod tests {
     }
 
     /// The other architecture's stub, where a cross compiler and an emulator are there.
+    #[duress_testkit::requires("aarch64-linux-gnu-gcc", "qemu-aarch64")]
     #[test]
     fn the_stub_of_aarch64_tells_what_it_should() {
-        let there = |program: &str| {
-            let path = std::env::var_os("PATH").unwrap_or_default();
-            std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
-        };
-        if there("aarch64-linux-gnu-gcc") && there("qemu-aarch64") {
-            tells_what_it_should(&["aarch64-linux-gnu-gcc"], "src/stub/aarch64.s", &["qemu-aarch64"]);
-        } else {
-            assert!(std::env::var_os("CI").is_none(), "CI needs aarch64-linux-gnu-gcc and qemu-aarch64");
-            eprintln!("SKIPPED: there is no aarch64-linux-gnu-gcc or no qemu-aarch64 here");
-        }
+        tells_what_it_should(&["aarch64-linux-gnu-gcc"], "src/stub/aarch64.s", &["qemu-aarch64"]);
     }
 }

@@ -16,6 +16,7 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
+use crate::procfs::is_dead;
 use crate::{ClockError, stub};
 
 /// No more instructions than this are stepped over: what is in a vDSO is shorter.
@@ -30,13 +31,6 @@ pub(crate) struct Stopped {
     /// Each thread, and the signal that it was about to get.
     threads: BTreeMap<i32, Option<Signal>>,
     memory: File,
-}
-
-/// Whether somebody traces the process already.
-pub(crate) fn is_traced(pid: i32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"));
-    tracer.is_some_and(|tracer| tracer.trim() != "0")
 }
 
 impl Stopped {
@@ -216,12 +210,6 @@ impl Drop for Stopped {
             }
         }
     }
-}
-
-pub(crate) fn is_dead(pid: i32, thread: i32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat")).unwrap_or_default();
-    let state = stat.rsplit(')').next().and_then(|rest| rest.trim_start().chars().next());
-    matches!(state, None | Some('Z' | 'X'))
 }
 
 #[cfg(target_arch = "x86_64")]

@@ -16,12 +16,12 @@
 //!
 //! It must not know who uses the disk, nor when and why it fails.
 
-mod apart;
 mod backing;
 mod content;
 mod delay;
 mod error;
 mod intercept;
+mod isolated_thread;
 mod mount;
 mod overlay;
 mod server;
@@ -29,9 +29,10 @@ mod tree;
 mod volume;
 mod wire;
 
-pub use apart::apart;
 pub use error::DiskError;
 pub use intercept::intercept_syncs;
-pub use mount::{DEVICE, Disk, device};
+pub use isolated_thread::apart;
+pub use mount::{Disk, device};
 pub use tree::OWN_PREFIX;
 pub use volume::{Conditions, Counters, Flip, Loss, LossReport, LostChange, LostPath, Model, PowerCut, Syncs};
+pub use wire::DEVICE;

@@ -19,9 +19,6 @@ use crate::tree::ROOT;
 use crate::volume::{Conditions, Counters, Flip, Loss, LossReport, Model, PowerCut, Volume};
 use crate::{DiskError, wire};
 
-/// The device by which the kernel is served.
-pub const DEVICE: &str = "/dev/fuse";
-
 /// How long the kernel gets to let go of a file system that nobody uses.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -46,7 +43,7 @@ pub fn device() -> Result<OwnedFd, DiskError> {
         .read(true)
         .write(true)
         .custom_flags(libc::O_CLOEXEC)
-        .open(DEVICE)
+        .open(wire::DEVICE)
         .map(OwnedFd::from)
         .map_err(|source| DiskError::Device { source })
 }

@@ -11,6 +11,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
 
+/// The device by which the kernel is served.
+pub const DEVICE: &str = "/dev/fuse";
+
 /// The largest write that the kernel may send, in bytes.
 pub(crate) const MAX_WRITE: u32 = 1 << 20;
 

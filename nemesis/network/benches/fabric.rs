@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use duress_network::{Fabric, Options, Rule};
 
-#[path = "../tests/network/mod.rs"]
+#[path = "../tests/it/network.rs"]
 mod network;
 
 use network::{Host, PATIENCE, fabric, hosts, prober, run_ip};

@@ -8,7 +8,7 @@ mod pcapng;
 
 use std::borrow::Cow;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,10 +16,11 @@ use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::frame::OFFLOAD_HEADER;
 pub use duress_deploy_api::Captured;
 
-use crate::links::add;
+use self::pcapng::CaptureFile;
+use crate::counter::add;
+use crate::frame::OFFLOAD_HEADER;
 
 /// Bytes of a frame that are kept: any single packet, and the start of a large frame.
 const SNAP_LENGTH: usize = 1600;
@@ -100,18 +101,15 @@ pub(crate) struct Writer {
 impl Writer {
     /// Starts a capture of frames at these ports, in a new file at `path`.
     pub(crate) fn start(path: &Path, ports: &[String]) -> io::Result<(Writer, Tap)> {
-        let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
-        file.write_all(&pcapng::start(ports, SNAP_LENGTH as u32))?;
+        let file = BufWriter::with_capacity(1 << 18, File::create(path)?);
+        let mut file = CaptureFile::new(file, ports, SNAP_LENGTH as u32)?;
         file.flush()?;
         let (queue, entries) = sync_channel(QUEUE);
         let figures = Arc::new(Figures::default());
         let tap = Tap { queue: queue.clone(), figures: Arc::clone(&figures) };
-        let thread = std::thread::Builder::new().name("capture".to_owned()).spawn({
-            let ports = ports.len();
-            move || {
-                if let Err(error) = write(file, &entries, &figures, ports) {
-                    tracing::error!(%error, "the capture can't be written and ends");
-                }
+        let thread = std::thread::Builder::new().name("capture".to_owned()).spawn(move || {
+            if let Err(error) = write(file, &entries, &figures) {
+                tracing::error!(%error, "the capture can't be written and ends");
             }
         })?;
         Ok((Writer { queue, thread }, tap))
@@ -127,9 +125,7 @@ impl Writer {
     }
 }
 
-fn write(mut file: BufWriter<File>, entries: &Receiver<Entry>, figures: &Figures, ports: usize) -> io::Result<()> {
-    let mut block = Vec::new();
-    let mut written = 0;
+fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figures: &Figures) -> io::Result<()> {
     loop {
         let entry = match entries.try_recv() {
             Ok(entry) => Some(entry),
@@ -140,27 +136,23 @@ fn write(mut file: BufWriter<File>, entries: &Receiver<Entry>, figures: &Figures
             }
             Err(TryRecvError::Disconnected) => None,
         };
-        block.clear();
         match entry {
-            Some(Entry::Frame { .. }) if written > LONGEST_FILE => add(&figures.beyond, 1),
+            Some(Entry::Frame { .. }) if file.written > LONGEST_FILE => add(&figures.beyond, 1),
             Some(Entry::Frame { at, port, direction, length, bytes, comment }) => {
-                pcapng::packet(&mut block, port as u32, at, direction, length, &bytes, shorten(&comment));
+                file.frame(port as u32, at, direction, length, &bytes, shorten(&comment))?;
                 add(&figures.frames, 1);
             }
-            Some(Entry::Note { at, text }) => pcapng::note(&mut block, ports as u32, at, shorten(&text)),
+            Some(Entry::Note { at, text }) => file.note(at, shorten(&text))?,
             Some(Entry::End) | None => {
                 let Captured { frames, missed } = figures.captured();
                 let text = format!("end of the capture: {frames} frames, and {missed} more that are not in it");
-                pcapng::note(&mut block, ports as u32, now(), &text);
+                file.note(now(), &text)?;
                 if missed > 0 {
                     tracing::warn!(frames, missed, "not every frame is in the capture");
                 }
-                file.write_all(&block)?;
                 return file.flush();
             }
         }
-        file.write_all(&block)?;
-        written += block.len() as u64;
     }
 }
 

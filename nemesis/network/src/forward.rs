@@ -4,7 +4,7 @@
 //! It sleeps in one `epoll_wait` until a port has frames, a held frame is due or it is told to
 //! stop; it allocates only for frames that are held back, changed or captured.
 
-mod treat;
+mod apply;
 
 use std::io;
 use std::sync::Arc;
@@ -17,13 +17,14 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
+use crate::counter::add;
 use crate::delay::{DelayQueue, Held};
 use crate::frame::{Destination, OFFLOAD_HEADER, Stations};
-use crate::links::{InForce, Shared, add, monotonic};
+use crate::links::{InForce, Shared, monotonic};
+use crate::options::Options;
 use crate::priority::ask_for_short_turns;
 use crate::shaper::Shaper;
 use crate::socket::{Batch, PacketSocket, Sender};
-use crate::switch::Options;
 
 /// Frames read at once. Enough to spread the cost of the calls; few enough that a batch of large
 /// frames stays in the processor's cache on its way from read to write.

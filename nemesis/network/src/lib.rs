@@ -28,27 +28,32 @@
 //!
 //! The fabric knows nothing of targets, addresses above Ethernet, or schedules.
 
+mod burst;
 mod capture;
+mod counter;
 mod delay;
 mod forward;
 mod frame;
 mod links;
 mod matrix;
+mod options;
 mod packet;
+mod port;
 mod priority;
 mod probe;
 mod rule;
 mod shaper;
 mod socket;
 mod switch;
-mod volley;
-mod wire;
+mod tunnel;
 
+pub use burst::{Shots, Volley};
 pub use capture::Captured;
-pub use links::{Counters, Links, PortId};
+pub use links::{Counters, Links};
 pub use matrix::{Matrix, Mismatch};
+pub use options::Options;
+pub use port::PortId;
 pub use probe::{PROBE_PORT, PROBE_WAIT, Prober};
 pub use rule::{ALL, Cause, Delivery, Flip, Link, Rule, Seen, Shape, Verdict, decide};
-pub use switch::{Fabric, FabricError, Options, PortSpec};
-pub use volley::{Shots, Volley};
-pub use wire::{Wire, receiver};
+pub use switch::{Fabric, FabricError, PortSpec};
+pub use tunnel::{Wire, receiver};

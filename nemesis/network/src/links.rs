@@ -10,23 +10,8 @@ use std::time::Duration;
 pub use duress_deploy_api::links::Counters;
 
 use crate::capture::{Captured, Tap};
+use crate::port::PortId;
 use crate::rule::{Link, Rule};
-
-/// A port of the switch: its place in the list the fabric was started with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct PortId(u16);
-
-impl PortId {
-    /// The port at place `index` of the list the fabric was started with.
-    pub const fn new(index: u16) -> PortId {
-        PortId(index)
-    }
-
-    /// Its place in that list.
-    pub const fn index(self) -> usize {
-        self.0 as usize
-    }
-}
 
 /// The counters of a link, as the forwarding thread keeps them.
 macro_rules! counters {
@@ -60,11 +45,6 @@ counters! {
     black_holed,
     reset,
     flapped,
-}
-
-/// Adds to a counter that only the calling thread writes, which spares the locked instruction.
-pub(crate) fn add(counter: &AtomicU64, n: u64) {
-    counter.store(counter.load(Ordering::Relaxed).wrapping_add(n), Ordering::Relaxed);
 }
 
 /// What the handles and the forwarding thread share.

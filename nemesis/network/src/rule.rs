@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_core::seed::{Decision, Seed};
 pub use duress_deploy_api::links::{ALL, Rule, Shape};
 
-use crate::links::PortId;
+use crate::port::PortId;
 
 /// A directed link: frames that enter the switch at `from` and leave it at `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -86,7 +86,7 @@ pub struct Flip {
 }
 
 /// What a decision is about: the first word of its key.
-mod about {
+mod decision {
     pub(super) const LOSS: u64 = 1;
     pub(super) const DELAY: u64 = 2;
     pub(super) const REORDER: u64 = 3;
@@ -110,7 +110,7 @@ pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
     if rule.is_cut_at(seen.age) {
         return Verdict::Drop(Cause::Flap);
     }
-    if happens(about::LOSS, rule.loss) {
+    if happens(decision::LOSS, rule.loss) {
         return Verdict::Drop(Cause::Loss);
     }
     if rule.black_hole.is_some_and(|largest| seen.packet > largest) {
@@ -119,16 +119,16 @@ pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
     if rule.reset && seen.is_tcp {
         return Verdict::Reset;
     }
-    let unnoticed = happens(about::UNNOTICED, rule.corrupt_unnoticed);
+    let unnoticed = happens(decision::UNNOTICED, rule.corrupt_unnoticed);
     let flip =
-        (happens(about::CORRUPT, rule.corrupt) || unnoticed).then(|| Flip { place: draw(about::BIT), unnoticed });
-    let reordered = happens(about::REORDER, rule.reorder);
+        (happens(decision::CORRUPT, rule.corrupt) || unnoticed).then(|| Flip { place: draw(decision::BIT), unnoticed });
+    let reordered = happens(decision::REORDER, rule.reorder);
     let extra = if reordered { rule.reorder_by } else { Duration::ZERO };
     let after = match rule.jitter.is_zero() {
         true => rule.delay,
-        false => Duration::from_nanos(rule.shape.draw(nanos(rule.delay), nanos(rule.jitter), draw(about::DELAY))),
+        false => Duration::from_nanos(rule.shape.draw(nanos(rule.delay), nanos(rule.jitter), draw(decision::DELAY))),
     };
-    let twice = happens(about::DUPLICATE, rule.duplicate);
+    let twice = happens(decision::DUPLICATE, rule.duplicate);
     Verdict::Deliver(Delivery { after: after.saturating_add(extra), reordered, twice, flip })
 }
 

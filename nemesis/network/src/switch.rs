@@ -12,6 +12,7 @@ use crate::capture::Writer;
 use crate::forward::{Forwarder, Wakeups};
 use crate::frame::Stations;
 use crate::links::{Links, Shared};
+use crate::options::Options;
 use crate::socket::PacketSocket;
 
 /// One port: the switch's end of a veth pair.
@@ -58,24 +59,6 @@ pub enum FabricError {
         /// What the kernel said.
         source: std::io::Error,
     },
-}
-
-/// How a fabric is set up beyond its ports.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
-    /// Bytes that delays may hold back at once, over all links. What comes on top is dropped and
-    /// counted as [`overflowed`](crate::Counters::overflowed).
-    pub held_limit: usize,
-    /// Where to write every frame, and what became of it, as a pcapng file. Of large frames the
-    /// start is kept, and of files the first gigabyte.
-    pub capture: Option<PathBuf>,
-}
-
-impl Default for Options {
-    /// 128 MiB, one second of a gigabit, may be held back; nothing is captured.
-    fn default() -> Options {
-        Options { held_limit: 128 << 20, capture: None }
-    }
 }
 
 /// A running switch. Dropping it ends the forwarding thread and closes the ports.

@@ -9,8 +9,7 @@ use duress_agent::{Wanted, World, lock};
 use duress_deploy_api::{Family, HostSpec, Places};
 use duress_local::{Identity, Life};
 
-use self::services::Reference;
-use crate::services;
+use crate::services::{self, Reference};
 
 /// Where the program is in a container.
 const FOLDER: &str = "/.duress";

@@ -5,6 +5,9 @@ use std::fs;
 use std::io;
 use std::str::FromStr;
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
+
 /// A process of one boot of one machine: its number, when it was started, and where that number
 /// holds. As text it is `pid.start.namespace.boot`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -42,7 +45,7 @@ impl Identity {
     /// # Errors
     /// `NotFound` if there is none, or what /proc says.
     pub fn of(pid: u32) -> io::Result<Identity> {
-        let (start, _) = stat(pid)?;
+        let start = stat(pid)?.starttime;
         Ok(Identity { pid, start, namespace: namespace()?, boot: boot()? })
     }
 
@@ -63,7 +66,7 @@ impl Identity {
             return Ok(Life::Elsewhere);
         }
         match stat(self.pid) {
-            Ok((start, state)) if start == self.start && !matches!(state, b'Z' | b'X') => Ok(Life::Alive),
+            Ok(stat) if stat.starttime == self.start && !matches!(stat.state, 'Z' | 'X') => Ok(Life::Alive),
             Ok(_) => Ok(Life::Over),
             Err(e) if e.kind() == io::ErrorKind::NotFound || e.raw_os_error() == Some(libc::ESRCH) => Ok(Life::Over),
             Err(e) => Err(e),
@@ -95,20 +98,10 @@ impl FromStr for Identity {
     }
 }
 
-/// When a process was started, and its state.
-fn stat(pid: u32) -> io::Result<(u64, u8)> {
+fn stat(pid: u32) -> io::Result<Stat> {
+    // The file is read separately, because callers need the kernel's error code.
     let bytes = fs::read(format!("/proc/{pid}/stat"))?;
-    // The second field, the name, may itself hold spaces and brackets.
-    let after_name = bytes.iter().rposition(|b| *b == b')').map(|at| at + 1);
-    let rest = after_name.and_then(|at| std::str::from_utf8(bytes.get(at..)?).ok()).unwrap_or_default();
-    let mut fields = rest.split_ascii_whitespace();
-    let state = fields.next().and_then(|state| state.bytes().next());
-    // Of the whole line it is the 22nd field; of the rest after the name the 20th.
-    let start = fields.nth(18).and_then(|start| start.parse().ok());
-    state
-        .zip(start)
-        .map(|(state, start)| (start, state))
-        .ok_or_else(|| io::Error::other(format!("/proc/{pid}/stat can't be understood")))
+    Stat::from_read(bytes.as_slice()).map_err(|_| io::Error::other(format!("/proc/{pid}/stat can't be understood")))
 }
 
 fn namespace() -> io::Result<u64> {

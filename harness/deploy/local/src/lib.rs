@@ -16,20 +16,21 @@
 //! This crate knows nothing of what runs on the hosts, of checkers or of reports.
 
 mod advice;
+mod backend;
+mod cluster;
 mod error;
 mod identity;
-mod leftovers;
-pub mod local;
-mod plug;
+mod netlink;
+mod orphans;
+mod pidfd;
 mod preflight;
 pub mod sandbox;
 
+pub use backend::disks::with_disk_of;
+pub use backend::{BACKEND, DISKS, stand_ins};
+pub use cluster::{HostNamespace, Local, Neighbour, Outpost, Process, cpu_time_self, is_stand_in};
 pub use duress_network::{PROBE_PORT, Wire, receiver};
 pub use error::DeployError;
 pub use identity::{Identity, Life};
-pub use leftovers::{Leftover, MARK, leftovers};
-pub use local::{HostNamespace, Local, Neighbour, Outpost, Process, cpu_time_self, is_stand_in};
-pub use plug::{BACKEND, DISKS, stand_ins};
+pub use orphans::{Leftover, MARK, leftovers};
 pub use preflight::{Check, Preflight, preflight};
-
-pub use plug::disks::with_disk_of;

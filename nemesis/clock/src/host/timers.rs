@@ -106,6 +106,9 @@ fn fdinfo(thread: i32, fd: i32) -> String {
 }
 
 /// The value of a `name: value` line of a file in `/proc`.
+///
+/// `procfs_core` has no parser for `fdinfo`, and its `Status` allocates for every line, which would delay each `clone`
+/// of the target.
 pub(super) fn field<'t>(text: &'t str, name: &str) -> Option<&'t str> {
     text.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
 }

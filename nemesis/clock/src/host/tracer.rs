@@ -127,7 +127,7 @@ impl Tracer {
     pub(super) fn is_stopped(&self, pid: i32) -> bool {
         let mut threads = self.threads.iter().filter(|(_, thread)| thread.pid == pid).peekable();
         // An exited leader stays in the table until its last thread exits.
-        threads.peek().is_some() && threads.all(|(id, thread)| thread.group_stopped || crate::tracee::is_dead(pid, *id))
+        threads.peek().is_some() && threads.all(|(id, thread)| thread.group_stopped || crate::procfs::is_dead(pid, *id))
     }
 
     /// Handles an event and resumes the thread.

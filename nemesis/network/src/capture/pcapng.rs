@@ -1,157 +1,123 @@
-//! The blocks of a capture file (pcapng, draft-ietf-opsawg-pcapng): pure, from values to bytes.
+//! The layout of a capture file (pcapng, draft-ietf-opsawg-pcapng).
 //!
-//! One interface for each port, named as its host; one more, `faults`, for changes. Every change is
-//! a packet of its own there: its comment says what changed, and so does its payload, as a line of
-//! syslog, which is what readers then show as a packet's summary.
+//! Each port has an interface that is named after its host. A last interface, `faults`, has one packet for each rule
+//! change. That packet describes the change in its comment and, as a syslog line, in its payload, which readers show
+//! as the packet's summary.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
+use pcap_file::pcapng::blocks::interface_description::{
+    InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
+};
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
+use pcap_file::pcapng::blocks::section_header::{SectionHeaderBlock, SectionHeaderOption};
+use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
+use pcap_file::{DataLink, Endianness};
 
 use super::Direction;
 
-const SECTION: u32 = 0x0a0d_0d0a;
-const INTERFACE: u32 = 1;
-const ENHANCED_PACKET: u32 = 6;
+/// The header of a `LINKTYPE_WIRESHARK_UPPER_PDU` packet: tag 12 (dissector name) with 8 bytes, then the end tag.
+const SYSLOG_DISSECTOR: &[u8] = b"\x00\x0c\x00\x08syslog\0\0\0\0\0\0";
+/// Facility "user", severity "notice".
+const SYSLOG_PRIORITY: &[u8] = b"<13>";
 
-const LINK_ETHERNET: u16 = 1;
-/// `LINKTYPE_WIRESHARK_UPPER_PDU`: tags that name a dissector, then what it is to read.
-const LINK_UPPER_PDU: u16 = 252;
-const DISSECTOR_NAME: u16 = 12;
+/// The packet flags for a frame to the switch, and from it.
+const INBOUND: u32 = 1;
+const OUTBOUND: u32 = 2;
 
-const COMMENT: u16 = 1;
-const INTERFACE_NAME: u16 = 2;
-const TIME_RESOLUTION: u16 = 9;
-const PACKET_FLAGS: u16 = 2;
-const APPLICATION: u16 = 4;
-
-/// Nanoseconds: ten to the power of minus this.
-const NANOSECONDS: u8 = 9;
-
-/// The section header and the interfaces.
-pub(super) fn start(ports: &[String], snap_length: u32) -> Vec<u8> {
-    let mut file = Vec::new();
-    block(&mut file, SECTION, |body| {
-        body.extend(0x1a2b_3c4d_u32.to_le_bytes());
-        body.extend([1, 0, 0, 0]);
-        // The section's length, which is not known.
-        body.extend(u64::MAX.to_le_bytes());
-        option(body, APPLICATION, b"duress");
-        end_options(body);
-    });
-    for (name, link) in ports.iter().map(|name| (name.as_str(), LINK_ETHERNET)).chain([("faults", LINK_UPPER_PDU)]) {
-        block(&mut file, INTERFACE, |body| {
-            body.extend(link.to_le_bytes());
-            body.extend([0, 0]);
-            body.extend(snap_length.to_le_bytes());
-            option(body, INTERFACE_NAME, name.as_bytes());
-            option(body, TIME_RESOLUTION, &[NANOSECONDS]);
-            end_options(body);
-        });
-    }
-    file
+/// A capture that is being written. Timestamps are nanoseconds since the Unix epoch.
+pub(super) struct CaptureFile<W: Write> {
+    writer: PcapNgWriter<W>,
+    faults_interface: u32,
+    /// The total size of the packet blocks, in bytes.
+    pub(super) written: u64,
 }
 
-/// A frame at interface `port`, of which `bytes` are kept. `at` is in nanoseconds since 1970.
-pub(super) fn packet(
-    file: &mut Vec<u8>,
-    port: u32,
-    at: u64,
-    direction: Direction,
-    length: usize,
-    bytes: &[u8],
-    comment: &str,
-) {
-    block(file, ENHANCED_PACKET, |body| {
-        head(body, port, at, bytes.len(), length);
-        padded(body, bytes);
-        // To the switch, or from it.
-        let inbound_or_outbound = if direction == Direction::Sent { 1u32 } else { 2 };
-        option(body, PACKET_FLAGS, &inbound_or_outbound.to_le_bytes());
-        if !comment.is_empty() {
-            option(body, COMMENT, comment.as_bytes());
+impl<W: Write> CaptureFile<W> {
+    /// Writes the section header and the interfaces.
+    pub(super) fn new(output: W, ports: &[String], snaplen: u32) -> io::Result<Self> {
+        let options = vec![SectionHeaderOption::UserApplication("duress".into())];
+        let section = SectionHeaderBlock { endianness: Endianness::Little, options, ..Default::default() };
+        let mut writer = PcapNgWriter::with_section_header(output, section).map_err(io_error)?;
+        let hosts = ports.iter().map(|name| (name.as_str(), DataLink::ETHERNET));
+        for (name, linktype) in hosts.chain([("faults", DataLink::WIRESHARK_UPPER_PDU)]) {
+            let options = vec![
+                InterfaceDescriptionOption::IfName(name.into()),
+                InterfaceDescriptionOption::IfTsResol(InterfaceTsResolution::NANO),
+            ];
+            writer.write_pcapng_block(InterfaceDescriptionBlock { linktype, snaplen, options }).map_err(io_error)?;
         }
-        end_options(body);
-    });
-}
+        Ok(CaptureFile { writer, faults_interface: ports.len() as u32, written: 0 })
+    }
 
-/// A change, at the interface after the last port's.
-pub(super) fn note(file: &mut Vec<u8>, faults: u32, at: u64, text: &str) {
-    let mut bytes = Vec::new();
-    let dissector = b"syslog\0\0";
-    bytes.extend(DISSECTOR_NAME.to_be_bytes());
-    bytes.extend((dissector.len() as u16).to_be_bytes());
-    bytes.extend(dissector);
-    bytes.extend([0; 4]);
-    // Facility "user", severity "notice".
-    bytes.extend(b"<13>");
-    bytes.extend(text.as_bytes());
-    block(file, ENHANCED_PACKET, |body| {
-        head(body, faults, at, bytes.len(), bytes.len());
-        padded(body, &bytes);
-        option(body, COMMENT, text.as_bytes());
-        end_options(body);
-    });
-}
+    /// Writes a frame of `length` bytes, truncated to `bytes`.
+    pub(super) fn frame(
+        &mut self,
+        port: u32,
+        at: u64,
+        direction: Direction,
+        length: usize,
+        bytes: &[u8],
+        comment: &str,
+    ) -> io::Result<()> {
+        let mut options =
+            vec![EnhancedPacketOption::Flags(if direction == Direction::Sent { INBOUND } else { OUTBOUND })];
+        if !comment.is_empty() {
+            options.push(EnhancedPacketOption::Common(CommonOption::Comment(comment.into())));
+        }
+        self.write(EnhancedPacketBlock {
+            interface_id: port,
+            timestamp: Duration::from_nanos(at),
+            original_len: length as u32,
+            data: bytes.into(),
+            options,
+        })
+    }
 
-/// A block: its type, its length, its body, its length again.
-fn block(file: &mut Vec<u8>, kind: u32, body: impl FnOnce(&mut Vec<u8>)) {
-    let start = file.len();
-    file.extend(kind.to_le_bytes());
-    file.extend([0; 4]);
-    body(file);
-    let length = (file.len() - start + 4) as u32;
-    file.extend(length.to_le_bytes());
-    file[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
-}
+    /// Writes a message on the `faults` interface.
+    pub(super) fn note(&mut self, at: u64, text: &str) -> io::Result<()> {
+        let data = [SYSLOG_DISSECTOR, SYSLOG_PRIORITY, text.as_bytes()].concat();
+        self.write(EnhancedPacketBlock {
+            interface_id: self.faults_interface,
+            timestamp: Duration::from_nanos(at),
+            original_len: data.len() as u32,
+            data: data.into(),
+            options: vec![EnhancedPacketOption::Common(CommonOption::Comment(text.into()))],
+        })
+    }
 
-fn head(body: &mut Vec<u8>, interface: u32, at: u64, kept: usize, length: usize) {
-    for word in [interface, (at >> 32) as u32, at as u32, kept as u32, length as u32] {
-        body.extend(word.to_le_bytes());
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        self.writer.get_mut().flush()
+    }
+
+    fn write(&mut self, packet: EnhancedPacketBlock<'_>) -> io::Result<()> {
+        self.written += self.writer.write_pcapng_block(packet).map_err(io_error)? as u64;
+        Ok(())
     }
 }
 
-/// An option: its code, the length of its value, the value.
-fn option(body: &mut Vec<u8>, code: u16, value: &[u8]) {
-    body.extend(code.to_le_bytes());
-    body.extend((value.len() as u16).to_le_bytes());
-    padded(body, value);
-}
-
-fn end_options(body: &mut Vec<u8>) {
-    body.extend([0; 4]);
-}
-
-/// Bytes, and as many zeroes as make them end on four.
-fn padded(body: &mut Vec<u8>, bytes: &[u8]) {
-    body.extend(bytes);
-    body.extend(std::iter::repeat_n(0, bytes.len().next_multiple_of(4) - bytes.len()));
+fn io_error(error: PcapNgWriteError) -> io::Error {
+    match error {
+        PcapNgWriteError::Io(error) => error,
+        error => io::Error::other(error),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The types of the blocks of a file, each of which says its length at both its ends.
-    fn blocks(mut file: &[u8]) -> Vec<u32> {
-        let mut kinds = Vec::new();
-        while let Some((head, _)) = file.split_first_chunk::<8>() {
-            let word = |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-            let length = word(4) as usize;
-            assert!(length.is_multiple_of(4) && length <= file.len());
-            assert_eq!(file[length - 4..length], head[4..]);
-            kinds.push(word(0));
-            file = &file[length..];
-        }
-        assert!(file.is_empty());
-        kinds
-    }
-
     #[test]
-    fn blocks_follow_each_other_whatever_is_in_them() {
-        let mut file = start(&["n1".to_owned(), "a-client".to_owned()], 100);
+    fn the_encoding_is_stable_for_every_padding() {
+        let mut bytes = Vec::new();
+        let mut file = CaptureFile::new(&mut bytes, &["n1".to_owned(), "a-client".to_owned()], 100).unwrap();
         for length in 0..9 {
-            packet(&mut file, 1, 5, Direction::Sent, 50, &vec![7; length], &"c".repeat(length));
-            note(&mut file, 2, 6, &"n".repeat(length));
+            let direction = [Direction::Sent, Direction::Received][length % 2];
+            file.frame(1, 1_700_000_000_123_456_789, direction, 50, &vec![7; length], &"c".repeat(length)).unwrap();
+            file.note(6, &"n".repeat(length)).unwrap();
         }
-        let kinds = blocks(&file);
-        assert_eq!(kinds[..4], [SECTION, INTERFACE, INTERFACE, INTERFACE]);
-        assert_eq!(kinds[4..], [ENHANCED_PACKET; 18]);
+        assert_eq!(bytes, include_bytes!("../../tests/data/paddings.pcapng"));
     }
 }

@@ -4,7 +4,6 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use duress_core::history::Host;
-use futures_util::FutureExt;
 use tokio::io::BufReader;
 use tokio::net::{TcpStream, lookup_host};
 

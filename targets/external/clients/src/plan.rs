@@ -114,8 +114,9 @@ pub struct Clients {
 impl Clients {
     /// The operations that the client supports, and whether it may support others too.
     pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
-        let declared =
-            |has: &dyn Fn(&str) -> bool| (OPERATIONS.iter().copied().filter(|name| has(name)).collect(), false);
+        let declared = |has: &dyn Fn(&str) -> bool| {
+            (OPERATIONS.iter().copied().filter(|name| has(name)).collect::<Cow<'static, [_]>>(), false)
+        };
         let without_transactions =
             |config: &Config<String>| declared(&|name| name != "txn" && config.templates.get(name).is_some());
         let with_transactions = |config: &Config<String>| {

@@ -1,10 +1,9 @@
 //! Real servers on loopback addresses, and clients of them, for tests.
 
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use duress_core::history::{Function, Op, Value};
@@ -93,15 +92,18 @@ impl Server {
     }
 }
 
-/// An address on this machine at which nobody listens. Servers take seconds until they do, so it is below the ports that
-/// the kernel hands out meanwhile; the next few are left to servers that take those, too.
+/// Reserves a free loopback TCP port, and the next three for servers that need several.
+///
+/// A server takes seconds to start listening, so the port is below the kernel's ephemeral range. A UDP socket with
+/// the same number stays open until the process exits, which keeps concurrent test processes from choosing it too.
 pub(crate) fn free_address() -> SocketAddr {
-    static TAKEN: AtomicU32 = AtomicU32::new(0);
-    let next = |_| {
-        let port = 10_000 + (std::process::id() * 196 + TAKEN.fetch_add(4, Ordering::Relaxed)) % 10_000;
-        SocketAddr::from(([127, 0, 0, 1], port as u16))
+    let reserve = |attempt: u32| {
+        let port = 10_000 + (std::process::id() * 196 + attempt * 4) % 10_000;
+        let address = SocketAddr::from(([127, 0, 0, 1], port as u16));
+        std::mem::forget(UdpSocket::bind(address).ok()?);
+        TcpStream::connect(address).is_err().then_some(address)
     };
-    (0..100).map(next).find(|address| TcpStream::connect(address).is_err()).expect("a free port")
+    (0..500).find_map(reserve).expect("a free port")
 }
 
 impl Drop for Server {

@@ -1,10 +1,10 @@
 //! A Compose file as a target: each container is a node, on the network and disks that faults apply to.
 //!
-//! 1. [`load`] resolves the files into one document when the scenario is read. Stored runs keep that document.
-//! 2. [`model`] reads its services, and [`layout`] assigns them to nodes.
-//! 3. [`storage`] and [`names`] plan a node's mounts and host names.
-//! 4. [`container`] runs inside each container, where it starts the service and watches its readiness.
-//! 5. [`exits`] decides whether a process that exited has completed, is restarted, or has failed.
+//! 1. `load` resolves the files into one document when the scenario is read. Stored runs keep that document.
+//! 2. `model` reads its services, and `layout` assigns them to nodes.
+//! 3. `storage` and `names` plan a node's mounts and host names.
+//! 4. `container` runs inside each container, where it starts the service and watches its readiness.
+//! 5. `exits` decides whether a process that exited has completed, is restarted, or has failed.
 
 mod container;
 mod exits;

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::{AsPrograms, Hosts, Image, Kit, Place, Program};
+use duress_clients::clients_with_ports;
 use duress_clients::placeholders::Around;
-use duress_clients::{Clients, clients_with_ports};
 use duress_core::history::Host;
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Target};
 use duress_process::{Attendant, Exec, Role, facts};

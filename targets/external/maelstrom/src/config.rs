@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_adapter::AsPrograms;
 use duress_core::history::Host;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! Runs nodes written for Maelstrom (<https://github.com/jepsen-io/maelstrom>), unchanged: programs in any language
 //! that exchange JSON messages on standard input and output.
 //!
-//! Each node has a [`relay`] on its host, which carries messages between the program's pipes and the other hosts,
-//! over the network that faults affect. A [`client`] host sends the workload, and the first one runs the [`services`].
+//! Each node has a `relay` on its host, which carries messages between the program's pipes and the other hosts,
+//! over the network that faults affect. A `client` host sends the workload, and the first one runs the `services`.
 
 mod client;
 mod config;

@@ -149,6 +149,7 @@ impl Shared {
 
 /// How many datagrams the kernel has dropped because a link's receive buffer on this host was full.
 pub(crate) fn overflows() -> u64 {
+    // `procfs_core` does not expose the `drops` column.
     let drops = |socket: &str| {
         let (_, port) = socket.split_whitespace().nth(1)?.split_once(':')?;
         u16::from_str_radix(port, 16).ok().filter(|port| (FIRST_PORT..FIRST_PORT + MAX_HOSTS).contains(port))?;

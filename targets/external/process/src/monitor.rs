@@ -15,6 +15,8 @@ use duress_adapter::{Notice, Place, Said};
 use duress_core::history::observed::SHARD;
 use duress_core::history::{Fact, Host, NodeReport};
 use duress_runtime::control;
+use procfs_core::net::{TcpNetEntries, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 use tokio::sync::Mutex;
@@ -220,28 +222,18 @@ impl Attendant {
     }
 }
 
-/// Where programs of this host take connections, as its kernel has it (proc(5), `/proc/net/tcp`).
+/// The addresses of all listening TCP sockets in this network namespace.
 pub fn listening() -> Vec<SocketAddr> {
-    const LISTENS: &str = "0A";
-    let mut found = Vec::new();
-    for file in ["/proc/self/net/tcp", "/proc/self/net/tcp6"] {
-        for line in std::fs::read_to_string(file).unwrap_or_default().lines().skip(1) {
-            let mut words = line.split_whitespace().skip(1);
-            let (Some(local), _, Some(LISTENS)) = (words.next(), words.next(), words.next()) else { continue };
-            let Some((address, port)) = local.split_once(':') else { continue };
-            let Ok(port) = u16::from_str_radix(port, 16) else { continue };
-            // Words of 32 bits, each in the machine's own order.
-            let number = |at: usize| u32::from_str_radix(address.get(at..at + 8)?, 16).ok();
-            let bytes: Vec<u8> =
-                (0..address.len() / 8).filter_map(|word| number(word * 8)).flat_map(u32::to_ne_bytes).collect();
-            if let Ok(four) = <[u8; 4]>::try_from(&bytes[..]) {
-                found.push((four, port).into());
-            } else if let Ok(sixteen) = <[u8; 16]>::try_from(bytes) {
-                found.push((sixteen, port).into());
-            }
-        }
-    }
-    found
+    // Socket tables depend only on the byte order.
+    let system = ExplicitSystemInfo {
+        is_little_endian: cfg!(target_endian = "little"),
+        boot_time_secs: 0,
+        ticks_per_second: 0,
+        page_size: 0,
+    };
+    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(|path| TcpNetEntries::from_file(path, &system));
+    let sockets = tables.into_iter().flatten().flat_map(|table| table.0);
+    sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.local_address).collect()
 }
 
 /// A JSON value without the quotation marks of a text.

@@ -185,7 +185,8 @@ mod tests {
         let client = group("client", &[("postgres", Value::Pairs(vec![("read".into(), "SELECT 1".into())]))]);
         let port = |ready: &[(&str, Value)]| {
             let given = [("port", Value::Integer(8008)), ("client", client.clone()), ("ready", group("ready", ready))];
-            let planned = clients(&Opts::with(OPTIONS, &given), &[("n1".into(), Ipv4Addr::LOCALHOST)]).unwrap();
+            let planned =
+                duress_clients::clients(&Opts::with(OPTIONS, &given), &[("n1".into(), Ipv4Addr::LOCALHOST)]).unwrap();
             serde_json::to_value(planned).unwrap()["asking"]["Postgres"]["node_ports"][0].clone()
         };
         assert_eq!(port(&[]), 8008);

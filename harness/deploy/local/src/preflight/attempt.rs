@@ -9,7 +9,7 @@ use duress_deploy_api::Network;
 use nix::errno::Errno;
 
 use crate::DeployError;
-use crate::local::netlink::{Batch, VethEnd, acknowledgements};
+use crate::netlink::{Batch, VethEnd, acknowledgements};
 use crate::sandbox::{GO, namespaces};
 
 /// Something that is tried.

@@ -16,7 +16,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::signal::{SigSet, Signal};
 
 use super::{INFRASTRUCTURE, LIFELINE, namespaces};
-use crate::local::pidfd::PidFd;
+use crate::pidfd::PidFd;
 use crate::{DeployError, Identity, MARK, advice};
 
 /// The sandbox's init, seen from outside. Dropping it ends the sandbox.

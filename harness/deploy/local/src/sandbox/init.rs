@@ -19,7 +19,8 @@ use nix::unistd::{ForkResult, Pid, fork, getpid, sethostname};
 
 use super::enter::interrupting_signals;
 use super::{INFRASTRUCTURE, LIFELINE};
-use crate::local::{netlink, switch_off_ipv6};
+use crate::cluster::switch_off_ipv6;
+use crate::netlink;
 use crate::{DeployError, advice};
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);

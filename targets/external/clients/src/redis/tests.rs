@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::command::{COMMAND_REJECTIONS, REJECTIONS};
 use super::*;
-use crate::config::{Config, TlsOptions};
+use crate::config::{Config, Sentinel, TlsOptions};
 use crate::test_servers::{Client, Server, TEXTS, block_on, certificates, config, eventually, free_address};
 
 const CAS: &str = r#"EVAL "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end

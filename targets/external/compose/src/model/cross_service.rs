@@ -1,12 +1,10 @@
 //! Resolves and validates the keys that involve several services: `volumes_from` and networks.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
-use std::ops::RangeInclusive;
 
 use super::mounts::MAX_MOUNTS;
 use super::{Mount, Report, Service, Source};
-use crate::field::{Field, is_name};
+use crate::field::Field;
 use crate::yaml::Result;
 
 /// Replaces every `volumes_from` with the mounts that it stands for.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-use super::{Report, Service};
+use super::Report;
 use crate::field::{Field, bytes, is_name};
 use crate::yaml::Result;
 

@@ -1,10 +1,9 @@
 //! Reads the keys about ports, names and addresses. All nodes share the one network that faults apply to.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
-use super::{Report, Service};
+use super::Report;
 use crate::field::{Field, is_name};
 use crate::yaml::Result;
 

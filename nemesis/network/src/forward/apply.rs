@@ -5,9 +5,11 @@ use std::fmt::Write as _;
 
 use super::Forwarder;
 use crate::capture::Direction;
+use crate::counter::add;
 use crate::delay::Held;
-use crate::links::{PortId, add, monotonic};
+use crate::links::monotonic;
 use crate::packet::{can_be_reset, damaged, on_wire, resets};
+use crate::port::PortId;
 use crate::rule::{Cause, Delivery, Link, Seen, Verdict, decide};
 use crate::socket::Batch;
 

@@ -1,4 +1,4 @@
-//! The local back end as a plug: the traits of `duress-backend` over hosts in namespaces, the
+//! The local back end as a plug: the traits of `duress-deploy-api` over hosts in namespaces, the
 //! fabric's links, clocks skewed by the vDSO, and FUSE disks.
 
 mod clocks;

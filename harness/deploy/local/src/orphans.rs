@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 
 use crate::identity::{Identity, Life};
-use crate::local::pidfd::PidFd;
+use crate::pidfd::PidFd;
 
 /// In this variable of their environment all processes of a sandbox carry the identity of the
 /// process that entered it.
@@ -134,9 +134,6 @@ mod tests {
 
     #[test]
     fn only_processes_whose_controller_is_gone_are_left_over() {
-        // The tests of `duress cleanup`, which would end what is left here, take the same lock.
-        let alone = fs::File::open("/proc").expect("/proc");
-        alone.lock().expect("a lock");
         let mut dead = Command::new("sleep").arg("600").spawn().expect("sleep");
         let gone = Identity::of(dead.id()).expect("an identity").to_string();
         let own = Identity::own().expect("an identity").to_string();

@@ -26,8 +26,9 @@ pub(crate) const TESTS: &[(&str, fn())] = &[
     ("a_new_connection_is_refused_by_a_reset", a_new_connection_is_refused_by_a_reset),
     ("a_link_flaps", a_link_flaps),
     ("tcp_survives_a_rough_link", tcp_survives_a_rough_link),
-    ("a_capture_is_read_by_tshark", a_capture_is_read_by_tshark),
 ];
+
+pub(crate) const TSHARK_TEST: (&str, fn()) = ("a_capture_is_read_by_tshark", a_capture_is_read_by_tshark);
 
 const SHOTS: Shots = Shots { count: 400, size: 100, every: Duration::ZERO, wait: Duration::from_millis(200) };
 
@@ -260,10 +261,6 @@ fn tcp_survives_a_rough_link() {
 }
 
 fn a_capture_is_read_by_tshark() {
-    if Command::new("tshark").arg("--version").output().is_err() {
-        assert!(std::env::var_os("CI").is_none(), "tshark is not installed");
-        return eprintln!("SKIPPED: a_capture_is_read_by_tshark: tshark is not installed");
-    }
     let directory = tempfile::tempdir().expect("there is room for a temporary directory");
     let path = directory.path().join("run.pcapng");
     let hosts = hosts("capture", 2);

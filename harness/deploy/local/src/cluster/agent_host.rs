@@ -9,8 +9,8 @@ use duress_deploy_api::{Network, ProcessSpec};
 use duress_network::Wire;
 use serde::{Deserialize, Serialize};
 
+use super::etc_hosts::Names;
 use super::hosts::{self, HostNamespace};
-use super::names::Names;
 use super::process::Process;
 use super::spawn::Spawner;
 use crate::DeployError;

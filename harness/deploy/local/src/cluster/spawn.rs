@@ -4,7 +4,6 @@
 //! and the end of the harness ends the sandbox and with it every process anyway.
 #![expect(unsafe_code, reason = "what happens between fork and exec is unsafe by nature")]
 
-use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -19,6 +18,7 @@ use duress_deploy_api::ProcessSpec;
 use nix::errno::Errno;
 
 use super::clocks::HostClocks;
+use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
 use super::process::{Process, lock};
 use super::tmp::{Mounts, PrivateTmp};
@@ -26,13 +26,6 @@ use crate::{DeployError, advice};
 
 /// The descriptor number of the control channel in the process.
 const CONTROL: i32 = 3;
-/// The running executable, even if its file has been replaced.
-pub(super) const THIS_PROGRAM: &str = "/proc/self/exe";
-
-/// The name under which this program was started.
-pub(super) fn program_name() -> OsString {
-    std::env::args_os().next().unwrap_or_else(|| "duress".into())
-}
 
 /// The state that the processes of one host share.
 #[derive(Debug, Default)]

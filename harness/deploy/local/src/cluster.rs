@@ -4,17 +4,15 @@
 //! the fabric. The fabric decides what passes; hosts know each other's Ethernet addresses from the
 //! start and speak no IPv6, so what a link carries is only what the processes on it send.
 
+mod agent_host;
 mod clocks;
-mod family;
+mod etc_hosts;
+mod executable;
 mod hosts;
 mod limits;
-mod names;
-pub(crate) mod netlink;
-mod outpost;
-pub(crate) mod pidfd;
 mod process;
+mod process_tree;
 mod procfs;
-mod slow;
 mod spawn;
 mod tmp;
 
@@ -29,15 +27,15 @@ use duress_network::{Fabric, Links, Options, PROBE_PORT, PortSpec, Prober, Wire}
 
 use crate::DeployError;
 
+pub use agent_host::{Neighbour, Outpost};
 pub use hosts::{HostNamespace, is_stand_in};
-pub use outpost::{Neighbour, Outpost};
 pub use process::Process;
 pub use procfs::cpu_time_self;
 
 pub(crate) use hosts::switch_off_ipv6;
 
+use etc_hosts::Names;
 use hosts::Host;
-use names::Names;
 use spawn::Spawner;
 
 /// The hosts of one run, joined by a fabric. Dropping it stops the fabric; processes started on

@@ -11,7 +11,7 @@ use std::thread;
 use duress_deploy_api::HostSpec;
 use nix::sched::{CloneFlags, setns, unshare};
 
-use super::netlink::{Batch, FIRST_INDEX, Mac, VethEnd};
+use crate::netlink::{Batch, FIRST_INDEX, Mac, VethEnd};
 use crate::{DeployError, advice};
 
 /// Addresses are 10.86.0.(place + 1) and, of hosts that move, 10.86.1.(place + 1) and so on, so that

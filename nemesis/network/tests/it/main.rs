@@ -11,8 +11,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use duress_network::{Counters, Link, Links, Options, PROBE_WAIT, PortId, Rule};
+use duress_testkit::Case;
 
-mod harms;
+mod faults;
 mod network;
 
 use network::{Host, PATIENCE, fabric, hosts, prober};
@@ -33,7 +34,20 @@ const TESTS: &[(&str, fn())] = &[
 ];
 
 fn main() -> ExitCode {
-    duress_testkit::run(&[TESTS, harms::TESTS].concat(), network::enter_namespaces)
+    let no_namespaces = network::enter_namespaces().err();
+    let case = |(name, test): (&str, fn())| {
+        Case::new(name, move || {
+            test();
+            Ok(())
+        })
+    };
+    let mut cases: Vec<Case> =
+        TESTS.iter().chain(faults::TESTS).map(|test| case(*test).lacking(no_namespaces.clone())).collect();
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let has_tshark = std::env::split_paths(&path).any(|directory| directory.join("tshark").is_file());
+    let no_tshark = (!has_tshark).then(|| "tshark is not installed".to_owned());
+    cases.push(case(faults::TSHARK_TEST).lacking(no_namespaces.or(no_tshark)));
+    duress_testkit::run_cases(cases)
 }
 
 fn ports(links: &Links) -> Vec<PortId> {

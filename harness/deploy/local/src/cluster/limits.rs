@@ -10,19 +10,13 @@ use std::io;
 
 use duress_deploy_api::Resource;
 use nix::errno::Errno;
+use procfs_core::FromBufRead;
+use procfs_core::process::{LimitValue, Limits, Status};
 
 fn number(resource: Resource) -> libc::__rlimit_resource_t {
     match resource {
         Resource::Memory => libc::RLIMIT_DATA,
         Resource::Descriptors => libc::RLIMIT_NOFILE,
-    }
-}
-
-/// The beginning of its line in /proc/PID/limits.
-fn title(resource: Resource) -> &'static str {
-    match resource {
-        Resource::Memory => "Max data size ",
-        Resource::Descriptors => "Max open files ",
     }
 }
 
@@ -62,23 +56,30 @@ pub(super) fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
     Ok(old.rlim_cur)
 }
 
-/// The soft limit in force, as /proc has it; the largest number for none.
+/// The current soft limit according to `/proc`, or `u64::MAX` if there is none.
 pub(super) fn in_force(pid: u32, resource: Resource) -> io::Result<u64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/limits"))?;
-    let soft = text.lines().find_map(|line| line.strip_prefix(title(resource))?.split_ascii_whitespace().next());
-    match soft {
-        Some("unlimited") => Ok(u64::MAX),
-        Some(number) => number.parse().map_err(io::Error::other),
-        None => Err(io::Error::other(format!("/proc/{pid}/limits has no {}", title(resource)))),
-    }
+    let limits: Limits = parse(pid, "limits")?;
+    let limit = match resource {
+        Resource::Memory => limits.max_data_size,
+        Resource::Descriptors => limits.max_open_files,
+    };
+    Ok(match limit.soft_limit {
+        LimitValue::Unlimited => u64::MAX,
+        LimitValue::Value(value) => value,
+    })
 }
 
 fn data_size(pid: u32) -> io::Result<u64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    // A process that has ended has no memory, and no such line.
-    let line = text.lines().find_map(|line| line.strip_prefix("VmData:"));
-    let kilobytes = line.and_then(|rest| rest.trim().strip_suffix("kB")?.trim().parse::<u64>().ok());
-    kilobytes.map(|kilobytes| kilobytes << 10).ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
+    // A process that has exited has no `VmData`.
+    let kilobytes = parse::<Status>(pid, "status")?.vmdata.ok_or(io::ErrorKind::NotFound)?;
+    Ok(kilobytes << 10)
+}
+
+/// Parses a file in `/proc/PID`. Unlike `from_file`, this keeps the kernel's error code and accepts a process name
+/// that is not UTF-8.
+fn parse<T: FromBufRead>(pid: u32, file: &str) -> io::Result<T> {
+    let bytes = fs::read(format!("/proc/{pid}/{file}"))?;
+    T::from_buf_read(String::from_utf8_lossy(&bytes).as_bytes()).map_err(io::Error::other)
 }
 
 fn descriptors(pid: u32) -> io::Result<BTreeSet<u64>> {

@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::{SECOND, compiled, has, source, true_now};
+use super::{SECOND, compiled, source, true_now};
 
 const HOUR: i64 = 3_600 * SECOND;
 /// A wait that is wrong by the size of a jump exceeds this.
@@ -150,13 +150,12 @@ pub(crate) fn timed_waits_work(command: Command) {
     assert!(host.clock.verify().expect("all processes are patched") > 0);
 }
 
+#[duress_testkit::requires("node")]
 #[test]
 fn node() {
-    if has("node") {
-        let mut command = Command::new("node");
-        command.arg(source("clock.js"));
-        timed_waits_work(command);
-    }
+    let mut command = Command::new("node");
+    command.arg(source("clock.js"));
+    timed_waits_work(command);
 }
 
 #[test]

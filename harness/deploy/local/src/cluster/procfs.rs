@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::net::SocketAddrV4;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,6 +11,8 @@ use duress_clock::HostClock;
 use duress_deploy_api::ProcessState;
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
+use procfs_core::net::{TcpNetEntries, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromBufReadSI};
 
 /// The state of an unreaped child, by /proc. All its threads are looked at: the process's own line
 /// shows only the first, and the others may run on for a moment after a SIGSTOP. `clock` is the
@@ -48,6 +50,9 @@ fn is_missing(e: &io::Error) -> bool {
 }
 
 /// The third field of /proc/PID/stat. The second, the name, may itself hold spaces and brackets.
+///
+/// This runs for every thread once per millisecond while a process is watched, so it avoids `procfs_core`, which
+/// parses all 52 fields.
 fn state_letter(stat: &[u8]) -> io::Result<u8> {
     stat.iter()
         .rposition(|b| *b == b')')
@@ -60,27 +65,27 @@ fn state_letter(stat: &[u8]) -> io::Result<u8> {
 pub(super) fn listening(pids: &[u32]) -> io::Result<Vec<SocketAddrV4>> {
     let Some(first) = pids.first() else { return Ok(Vec::new()) };
     let table = fs::read_to_string(format!("/proc/{first}/net/tcp"))?;
+    // Socket tables depend only on the byte order.
+    let system = ExplicitSystemInfo {
+        is_little_endian: cfg!(target_endian = "little"),
+        boot_time_secs: 0,
+        ticks_per_second: 0,
+        page_size: 0,
+    };
+    let TcpNetEntries(sockets) = TcpNetEntries::from_buf_read(table.as_bytes(), &system).map_err(io::Error::other)?;
     let open = |pid: &u32| fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     // Others on that network have sockets, too. A link reads `socket:[INODE]`.
     let own: BTreeSet<_> = pids.iter().flat_map(open).filter_map(|entry| fs::read_link(entry.path()).ok()).collect();
-    let is_own = |inode: &str| own.contains(Path::new(&format!("socket:[{inode}]")));
-    let listeners = table.lines().filter_map(listener).filter(|(_, inode)| is_own(inode));
-    let mut found: Vec<_> = listeners.map(|(address, _)| address).collect();
+    let is_own = |inode: u64| own.contains(Path::new(&format!("socket:[{inode}]")));
+    let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen && is_own(socket.inode));
+    let mut found: Vec<_> = listeners
+        .filter_map(|socket| match socket.local_address {
+            SocketAddr::V4(address) => Some(address),
+            SocketAddr::V6(_) => None,
+        })
+        .collect();
     found.sort_unstable();
     Ok(found)
-}
-
-/// A line of /proc/net/tcp: number, local address, remote address, state, and five more before the socket's inode.
-fn listener(line: &str) -> Option<(SocketAddrV4, &str)> {
-    const LISTENING: &str = "0A";
-    let mut fields = line.split_ascii_whitespace().skip(1);
-    let (address, port) = fields.next()?.split_once(':')?;
-    if fields.nth(1)? != LISTENING {
-        return None;
-    }
-    // The address is in network order, written as a number of this machine.
-    let address = u32::from_str_radix(address, 16).ok()?.to_ne_bytes();
-    Some((SocketAddrV4::new(address.into(), u16::from_str_radix(port, 16).ok()?), fields.nth(5)?))
 }
 
 /// CPU time used by a process and its threads so far, user and system, to the nanosecond.
@@ -115,12 +120,11 @@ mod tests {
     fn listening_sockets_are_found() {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a socket");
         let own = std::process::id();
-        let std::net::SocketAddr::V4(address) = socket.local_addr().expect("an address") else { panic!("not IPv4") };
+        let SocketAddr::V4(address) = socket.local_addr().expect("an address") else { panic!("not IPv4") };
         assert!(listening(&[own]).expect("/proc").contains(&address));
         // Not just closed: a process that another test is starting may hold a copy until it is executed.
         shutdown(socket.as_raw_fd(), Shutdown::Both).expect("a socket can be shut down");
         assert!(!listening(&[own]).expect("/proc").contains(&address));
-        assert_eq!(listener("  sl  local_address rem_address   st tx_queue"), None);
     }
 
     #[test]

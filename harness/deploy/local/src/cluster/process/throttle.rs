@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use duress_deploy_api::{ProcessState, Slowness, Watched};
 
-use super::process::{Held, Process, lock};
+use super::{Held, Process, lock};
 use crate::DeployError;
 
 /// How often the state of a process is looked at when it is watched.

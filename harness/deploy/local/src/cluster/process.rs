@@ -1,5 +1,7 @@
 //! Running processes on hosts: pausing, killing and measuring them.
 
+mod throttle;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddrV4;
@@ -15,13 +17,13 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use super::family::Family;
+use self::throttle::Slow;
 use super::hosts::HostNamespace;
 use super::limits;
-use super::pidfd::PidFd;
+use super::process_tree::Family;
 use super::procfs;
-use super::slow::Slow;
 use crate::DeployError;
+use crate::pidfd::PidFd;
 
 /// How long a process may take to stop, go on or die. Waiting for a slow disk is the one thing
 /// that can hold it up.
@@ -36,7 +38,7 @@ pub struct Process {
     namespace: HostNamespace,
     control: Mutex<Option<UnixStream>>,
     state: Mutex<State>,
-    pub(super) slow: Mutex<Option<Slow>>,
+    slow: Mutex<Option<Slow>>,
     /// The host's clock, if its supervisor traces this process.
     clock: Option<Arc<HostClock>>,
 }

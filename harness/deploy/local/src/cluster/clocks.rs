@@ -9,7 +9,7 @@ use duress_clock::{ClockError, HostClock};
 use duress_deploy_api::clocks::{Change, Clock, Clocks, Enough, State, Watch};
 use duress_deploy_api::{Error, ProcessId};
 
-use super::spawn::{THIS_PROGRAM, program_name};
+use super::executable::{THIS_PROGRAM, program_name};
 
 /// Starts the clock's supervisor on the first [`Clocks::prepare`]. A host that is never prepared has
 /// none, and its processes run untraced.

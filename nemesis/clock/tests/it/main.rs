@@ -1,5 +1,5 @@
 //! Real programs that nobody here wrote the runtime of: each must see the jump, the drift and, after
-//! the heal, the true time. What a machine lacks is skipped loudly; in CI nothing may be lacking.
+//! the heal, the true time.
 
 mod host;
 
@@ -118,17 +118,6 @@ fn source(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs").join(name)
 }
 
-/// Whether a program is there. In CI it must be.
-fn has(program: &str) -> bool {
-    let there = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).is_file()));
-    assert!(there || std::env::var_os("CI").is_none(), "CI needs {program}");
-    if !there {
-        eprintln!("SKIPPED: there is no {program} here");
-    }
-    there
-}
-
 fn compiled(folder: &Path, flags: &[&str]) -> PathBuf {
     let out = folder.join("clock");
     let status =
@@ -151,88 +140,83 @@ fn a_dynamic_c_program() {
     sees_everything("dynamic C", program.pid(), 1, || program.wall());
 }
 
+#[duress_testkit::requires("python3")]
 #[test]
 fn python() {
-    if has("python3") {
-        let mut program = Program::start(Command::new("python3").arg(source("clock.py")));
-        // A launcher may stand before the interpreter.
-        let pid = *family(program.pid()).last().expect("itself");
-        sees_everything("python3", pid, 1, || program.wall());
-        let mut command = Command::new("python3");
-        command.arg(source("clock.py"));
-        host::timed_waits_work(command);
-    }
+    let mut program = Program::start(Command::new("python3").arg(source("clock.py")));
+    // A launcher may stand before the interpreter.
+    let pid = *family(program.pid()).last().expect("itself");
+    sees_everything("python3", pid, 1, || program.wall());
+    let mut command = Command::new("python3");
+    command.arg(source("clock.py"));
+    host::timed_waits_work(command);
 }
 
+#[duress_testkit::requires("perl")]
 #[test]
 fn perl() {
-    if has("perl") {
-        let mut program = Program::start(Command::new("perl").arg(source("clock.pl")));
-        sees_everything("perl", program.pid(), 1_000, || program.wall());
-    }
+    let mut program = Program::start(Command::new("perl").arg(source("clock.pl")));
+    sees_everything("perl", program.pid(), 1_000, || program.wall());
 }
 
+#[duress_testkit::requires("java", "javac")]
 #[test]
 fn java() {
-    if has("java") && has("javac") {
-        let folder = tempfile::tempdir().expect("a folder");
-        let status = Command::new("javac").arg("-d").arg(folder.path()).arg(source("Clock.java")).status();
-        assert!(status.expect("javac").success());
-        let mut command = Command::new("java");
-        let mut program = Program::start(command.args(["-Xint", "-cp"]).arg(folder.path()).arg("Clock"));
-        sees_everything("java", program.pid(), 1_000, || program.wall());
-        host::timed_waits_work(command);
-    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let status = Command::new("javac").arg("-d").arg(folder.path()).arg(source("Clock.java")).status();
+    assert!(status.expect("javac").success());
+    let mut command = Command::new("java");
+    let mut program = Program::start(command.args(["-Xint", "-cp"]).arg(folder.path()).arg("Clock"));
+    sees_everything("java", program.pid(), 1_000, || program.wall());
+    host::timed_waits_work(command);
 }
 
+#[duress_testkit::requires("go")]
 #[test]
 fn go() {
-    if has("go") {
-        let folder = tempfile::tempdir().expect("a folder");
-        let out = folder.path().join("clock");
-        let mut build = Command::new("go");
-        build.args(["build", "-o"]).arg(&out).arg(source("clock.go"));
-        build.env("GOCACHE", folder.path().join("cache")).env("GOFLAGS", "-mod=mod").env("GO111MODULE", "off");
-        assert!(build.status().expect("go").success());
-        let mut program = Program::start(&mut Command::new(&out));
-        sees_everything("go", program.pid(), 1, || program.wall());
-        host::timed_waits_work(Command::new(&out));
-    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let out = folder.path().join("clock");
+    let mut build = Command::new("go");
+    build.args(["build", "-o"]).arg(&out).arg(source("clock.go"));
+    build.env("GOCACHE", folder.path().join("cache")).env("GOFLAGS", "-mod=mod").env("GO111MODULE", "off");
+    assert!(build.status().expect("go").success());
+    let mut program = Program::start(&mut Command::new(&out));
+    sees_everything("go", program.pid(), 1, || program.wall());
+    host::timed_waits_work(Command::new(&out));
 }
 
+#[duress_testkit::requires("redis-server")]
 #[test]
 fn redis() {
-    if has("redis-server") {
-        let folder = tempfile::tempdir().expect("a folder");
-        let socket = folder.path().join("redis.sock");
-        let mut command = Command::new("redis-server");
-        command.args(["--port", "0", "--save", "", "--unixsocket"]).arg(&socket).arg("--dir").arg(folder.path());
-        let mut child = command.stdout(Stdio::null()).spawn().expect("redis-server");
-        let connected = (0..200).find_map(|_| {
-            thread::sleep(Duration::from_millis(50));
-            UnixStream::connect(&socket).ok()
-        });
-        let mut stream = connected.expect("redis-server listens");
-        let pid = child.id() as i32;
-        // TIME answers "*2\r\n$10\r\nseconds\r\n$n\r\nmicroseconds\r\n".
-        let wall = || {
-            nearest(|| {
-                stream.write_all(b"TIME\r\n").expect("redis reads");
-                let mut text = String::new();
-                while text.matches("\r\n").count() < 5 {
-                    let mut byte = [0];
-                    stream.read_exact(&mut byte).expect("redis answers");
-                    text.push(char::from(byte[0]));
-                }
-                let lines: Vec<&str> = text.split("\r\n").collect();
-                let number = |at: usize| lines[at].parse::<i64>().expect("a number");
-                number(2) * SECOND + number(4) * 1_000
-            })
-        };
-        sees_everything("redis-server", pid, 1_000, wall);
-        child.kill().expect("redis-server ends");
-        child.wait().expect("redis-server ended");
-    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let socket = folder.path().join("redis.sock");
+    let mut command = Command::new("redis-server");
+    command.args(["--port", "0", "--save", "", "--unixsocket"]).arg(&socket).arg("--dir").arg(folder.path());
+    let mut child = command.stdout(Stdio::null()).spawn().expect("redis-server");
+    let connected = (0..200).find_map(|_| {
+        thread::sleep(Duration::from_millis(50));
+        UnixStream::connect(&socket).ok()
+    });
+    let mut stream = connected.expect("redis-server listens");
+    let pid = child.id() as i32;
+    // TIME answers "*2\r\n$10\r\nseconds\r\n$n\r\nmicroseconds\r\n".
+    let wall = || {
+        nearest(|| {
+            stream.write_all(b"TIME\r\n").expect("redis reads");
+            let mut text = String::new();
+            while text.matches("\r\n").count() < 5 {
+                let mut byte = [0];
+                stream.read_exact(&mut byte).expect("redis answers");
+                text.push(char::from(byte[0]));
+            }
+            let lines: Vec<&str> = text.split("\r\n").collect();
+            let number = |at: usize| lines[at].parse::<i64>().expect("a number");
+            number(2) * SECOND + number(4) * 1_000
+        })
+    };
+    sees_everything("redis-server", pid, 1_000, wall);
+    child.kill().expect("redis-server ends");
+    child.wait().expect("redis-server ended");
 }
 
 #[test]
@@ -332,11 +316,9 @@ fn what_can_t_be_done_is_said() {
     assert!(matches!(skew(1, &[(Clock::Realtime, far)]), Err(ClockError::Range(_))));
 }
 
+#[duress_testkit::requires("python3")]
 #[test]
 fn a_child_by_fork_inherits_and_a_program_it_executes_does_not() {
-    if !has("python3") {
-        return;
-    }
     let script = "import os,sys,time\nfor line in sys.stdin:\n r,w=os.pipe()\n pid=os.fork()\n \
                   if pid==0:\n  os.write(w,str(time.time_ns()).encode()); os._exit(0)\n \
                   os.waitpid(pid,0); print(os.read(r,99).decode(), 0, flush=True)\n";
@@ -386,11 +368,9 @@ fn a_program_that_bypasses_the_vdso_is_found_out() {
 }
 
 /// The kernel tells of a first thread's death only when the others' has been taken notice of.
+#[duress_testkit::requires("cc")]
 #[test]
 fn a_process_with_threads_is_killed_while_it_is_skewed() {
-    if !has("cc") {
-        return;
-    }
     let folder = tempfile::tempdir().expect("a folder");
     let path = compiled(folder.path(), &[]);
     for round in 0..60 {
