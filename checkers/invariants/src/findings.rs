@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Deadline, Limit, Report, Table, text};
+use duress_checker_api::{Class, Deadline, Limit, Report, Table, Verdict, text};
 
 /// How many violations are told.
 const SHOWN: usize = 5;
@@ -116,7 +116,7 @@ impl Findings {
         if self.wrong.len() > SHOWN {
             report.explanation.push(format!("{} more.", text::count(self.wrong.len() - SHOWN, "violation")));
         }
-        let told = usize::from(report.verdict == duress_checker_api::Verdict::Unknown);
+        let told = usize::from(report.verdict == Verdict::Unknown);
         report.explanation.extend(self.doubts.iter().skip(told).take(SHOWN).cloned());
         report.explanation.extend(self.remarks);
         if let Some(limit) = self.limit.filter(|_| self.wrong.is_empty()) {

@@ -1,6 +1,6 @@
 //! Adapts a checking function to the checker trait.
 
-use duress_checker_api::{Initial, Judge, Report, Run, Settings, Verdict, excerpt};
+use duress_checker_api::{Initial, Judge, Report, Run, Settings, Verdict, excerpt, of_the_workload};
 use duress_core::history::Operation;
 
 use crate::findings::Findings;
@@ -69,7 +69,7 @@ impl Judge for Judgement {
     }
 
     fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
-        duress_checker_api::of_the_workload(history, |history| {
+        of_the_workload(history, |history| {
             let unsure = history.unsure_of_the_first();
             match (self.judge)(unsure.as_ref().unwrap_or(history), settings) {
                 Ok(findings) => {

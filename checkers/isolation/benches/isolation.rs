@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::Conventions;
 use duress_core::seed::Seed;
-use duress_formats::plain::{self, Numbers};
+use duress_formats::fast_path::{self, Numbers};
 use duress_formats::{Account, Format, Imported, write};
 use duress_isolation::generate::{Options, generate};
 use duress_isolation::{History, Kind, Level, Levels, Limits, check_levels, operations, read_numbers};
@@ -124,7 +124,7 @@ fn read() {
     let mut best = [Duration::from_secs(3600); 2];
     for _ in 0..3 {
         let start = Instant::now();
-        let Ok((Some(plain), _)) = plain::read(&text[..], &Default::default(), false) else {
+        let Ok((Some(plain), _)) = fast_path::read(&text[..], &Default::default(), false) else {
             return println!("{READ}: it is not plain");
         };
         let middle = Instant::now();

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Breaks the judge of transactions on purpose, one expression at a time, and sees which test notices: as
-# checkers/mutants/run.sh does for the other engines, with its script.
+# checkers/linearizability/mutants/run.sh does for the other engines, with its script.
 #
-#   checkers/transactions/mutants/run.sh [FOLDER [NUMBER...]]
+#   checkers/isolation/mutants/run.sh [FOLDER [NUMBER...]]
 #
 # FOLDER keeps the copy and its build (default: temporary); NUMBERs choose faults (default: all).
 set -eu
@@ -13,7 +13,7 @@ folder=${1:-$(mktemp -d)}
 copy=$folder/tree
 mkdir -p "$copy"
 (cd "$root" && git ls-files -z | grep -zv '/mutants/' | xargs -0 tar cf - 2>/dev/null) | tar xf - -C "$copy"
-cat >> "$copy/checkers/transactions/src/lib.rs" <<'RUST'
+tee -a "$copy/checkers/api/src/lib.rs" >> "$copy/checkers/isolation/src/lib.rs" <<'RUST'
 
 /// Whether a deliberate fault was chosen.
 pub(crate) fn mutant(number: u32) -> bool {
@@ -22,17 +22,17 @@ pub(crate) fn mutant(number: u32) -> bool {
     *CHOSEN.get_or_init(chosen) == number
 }
 RUST
-perl "$root/checkers/mutants/plant.pl" "$here/list.txt" "$copy/checkers/transactions/src"
+perl "$root/checkers/linearizability/mutants/plant.pl" "$here/list.txt" "$copy/checkers/isolation/src"
 cd "$copy"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$folder/target}"
-cargo test -p duress-transactions --tests --no-run 2> "$folder/build.log" || { cat "$folder/build.log" >&2; exit 1; }
+cargo test -p duress-isolation --tests --no-run 2> "$folder/build.log" || { cat "$folder/build.log" >&2; exit 1; }
 tests=$(sed -n 's/.*Executable tests.*(\(.*\))/\1/p' "$folder/build.log")
 count=$(grep -v '^#' "$here/list.txt" | grep -c '\[\[.*\]\]')
 
 # The first test that fails under a fault, or nothing. One that doesn't end has noticed it, too.
 noticed() {
     for binary in $tests; do
-        said=$(cd checkers/transactions && INSTA_UPDATE=no DURESS_MUTANT=$1 DURESS_HISTORIES=${DURESS_HISTORIES:-20000} \
+        said=$(cd checkers/isolation && INSTA_UPDATE=no DURESS_MUTANT=$1 DURESS_HISTORIES=${DURESS_HISTORIES:-20000} \
             RUST_BACKTRACE=0 timeout 120 "$binary" 2>/dev/null) && continue
         name=$(printf '%s\n' "$said" | sed -n 's/^test \(.*\) \.\.\. FAILED$/\1/p' | head -1)
         echo "${name:-no end within two minutes}"

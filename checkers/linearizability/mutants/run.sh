@@ -4,19 +4,19 @@
 # DURESS_MUTANT chooses, so there is one build; then the tests run once for each, on fewer histories
 # than usual. Writes the table of README.md to the standard output.
 #
-#   checkers/mutants/run.sh [FOLDER [NUMBER...]]
+#   checkers/linearizability/mutants/run.sh [FOLDER [NUMBER...]]
 #
 # FOLDER keeps the copy and its build (default: temporary); NUMBERs choose faults (default: all).
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
-root=$(cd "$here/../.." && pwd)
+root=$(cd "$here/../../.." && pwd)
 folder=${1:-$(mktemp -d)}
 [ $# -eq 0 ] || shift
 copy=$folder/tree
 mkdir -p "$copy"
-(cd "$root" && git ls-files -z | grep -zv '^checkers/mutants/' | xargs -0 tar cf - 2>/dev/null) | tar xf - -C "$copy"
+(cd "$root" && git ls-files -z | grep -zv '^checkers/linearizability/mutants/' | xargs -0 tar cf - 2>/dev/null) | tar xf - -C "$copy"
 
-cat >> "$copy/checkers/src/lib.rs" <<'RUST'
+cat >> "$copy/checkers/linearizability/src/lib.rs" <<'RUST'
 
 /// Whether a deliberate fault was chosen.
 pub(crate) fn mutant(number: u32) -> bool {
@@ -26,26 +26,26 @@ pub(crate) fn mutant(number: u32) -> bool {
 }
 RUST
 
-perl "$here/plant.pl" "$here/list.txt" "$copy/checkers/src"
+perl "$here/plant.pl" "$here/list.txt" "$copy/checkers/linearizability/src"
 
 cd "$copy"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$folder/target}"
-cargo test -p duress-checkers --test engine --test models --test checkers --no-run 2> "$folder/build.log" ||
+cargo test -p duress-linearizability --test it --no-run 2> "$folder/build.log" ||
     { cat "$folder/build.log" >&2; exit 1; }
-tests=$(sed -n 's/.*Executable.*(\(.*\))/\1/p' "$folder/build.log")
+binary=$(sed -n 's/.*Executable.*(\(.*\))/\1/p' "$folder/build.log")
 count=$(grep -v '^#' "$here/list.txt" | grep -c '\[\[.*\]\]')
 
 # The first test that fails under a fault, or nothing.
 noticed() {
-    for binary in $tests; do
-        case $binary in
-            *engine-*) only='the_engine_agrees generated_histories every_prefix the_first_violation'; histories=${DURESS_FUZZ:-40000} ;;
-            *checkers-*) only=growing; histories=1 ;;
+    for group in engine online models; do
+        case $group in
+            engine) only='the_engine_agrees engine::generated_histories every_prefix the_first_violation'; histories=${DURESS_FUZZ:-40000} ;;
+            online) only=online_memory; histories=1 ;;
             *) only='fuzz::queues fuzz::stacks fuzz::priority fuzz::sets fuzz::logs fuzz::key_values fuzz::cas_registers'
                histories=$((${DURESS_FUZZ:-40000} * 2)) ;;
         esac
         # A fault may also lead nowhere: a test that doesn't end has noticed it.
-        said=$(cd checkers && DURESS_MUTANT=$1 DURESS_FUZZ=$histories RUST_BACKTRACE=0 timeout 60 "$binary" $only 2>/dev/null) && continue
+        said=$(cd checkers/linearizability && DURESS_MUTANT=$1 DURESS_FUZZ=$histories RUST_BACKTRACE=0 timeout 60 "$binary" $only 2>/dev/null) && continue
         name=$(printf '%s\n' "$said" | sed -n 's/^test \(.*\) \.\.\. FAILED$/\1/p' | head -1)
         echo "${name:-no end within a minute}"
         return

@@ -201,7 +201,8 @@ pub(crate) fn check(
     let grace = deadline.extended(MAX_GRACE.min(settings.budget.time / 4));
     let limits = Limits { deadline, memory: settings.budget.memory_bytes, certify: settings.certify };
     let sizes: Vec<(usize, usize)> = (0..history.count()).map(|partition| history.size(partition)).collect();
-    let (answers, monitored): (Vec<Answer>, Vec<bool>) = search_all(history, &sizes, limits).into_iter().unzip();
+    let (answers, monitored): (Vec<Answer>, Vec<bool>) =
+        search_all(&|partition, limits| history.search(partition, limits), &sizes, limits).into_iter().unzip();
 
     let completed = sizes.iter().map(|(_, completed)| completed).sum();
     let mut totals = Totals { partitions: sizes.len(), completed, undecided: Vec::new(), observed };
@@ -243,25 +244,30 @@ pub(crate) fn check(
     Checked { report, totals, invalid, monitored: monitored.into_iter().filter(|monitored| *monitored).count() }
 }
 
-fn search_all(history: &dyn Partitions, sizes: &[(usize, usize)], limits: Limits) -> Vec<(Answer, bool)> {
+/// Runs `search` on every partition within one budget. `sizes` are as in [`Partitions::size`].
+pub(crate) fn search_all(
+    search: &(dyn Fn(usize, Limits) -> (Answer, bool) + Sync),
+    sizes: &[(usize, usize)],
+    limits: Limits,
+) -> Vec<(Answer, bool)> {
     if let [_] = sizes {
-        return vec![history.search(0, limits)];
+        return vec![search(0, limits)];
     }
     let share = Limits { memory: limits.memory / MEMORY_SHARES, ..limits };
     let mut answers: Vec<_> = if sizes.iter().map(|(calls, _)| calls).sum::<usize>() <= MAX_SERIAL_CALLS {
-        (0..sizes.len()).map(|partition| history.search(partition, share)).collect()
+        (0..sizes.len()).map(|partition| search(partition, share)).collect()
     } else {
         // The largest go first, so that no thread is left with several of them at the end.
         let mut order: Vec<usize> = (0..sizes.len()).collect();
         order.sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
         let order = order.into_par_iter().with_max_len(1.max(sizes.len() / 1024));
-        let mut numbered: Vec<_> = order.map(|partition| (partition, history.search(partition, share))).collect();
+        let mut numbered: Vec<_> = order.map(|partition| (partition, search(partition, share))).collect();
         numbered.sort_unstable_by_key(|(partition, _)| *partition);
         numbered.into_iter().map(|(_, answer)| answer).collect()
     };
     for (partition, answer) in answers.iter_mut().enumerate() {
         if matches!(answer.0, Answer::Unknown { limit: Limit::Memory, .. }) {
-            *answer = history.search(partition, limits);
+            *answer = search(partition, limits);
         }
     }
     answers

@@ -1,7 +1,7 @@
 //! The linearizability engine beside two others, on the same histories. See `README.md`.
 
 mod porcupine;
-#[path = "../../benches/linearizability/rows.rs"]
+#[path = "../../linearizability/benches/linearizability/rows.rs"]
 mod rows;
 mod todc;
 

@@ -1,6 +1,6 @@
 //! Histories for `porcupine-rs`.
 
-use duress_core::history::registers::{History, PENDING};
+use duress_core::history::registers::{self, History, PENDING};
 use porcupine_rs::{Model, Operation, check_operations};
 
 /// A register.
@@ -9,7 +9,7 @@ pub(crate) struct Register;
 
 impl Model for Register {
     type State = u32;
-    type Op = duress_core::history::registers::Operation;
+    type Op = registers::Operation;
     type Metadata = ();
 
     fn partition_operations(history: &[Operation<Self>]) -> Vec<Vec<Operation<Self>>> {
@@ -25,13 +25,13 @@ impl Model for Register {
         0
     }
 
-    fn step(state: &u32, op: &duress_core::history::registers::Operation) -> (bool, u32) {
+    fn step(state: &u32, op: &registers::Operation) -> (bool, u32) {
         crate::step(op, *state).map_or((false, *state), |after| (true, after))
     }
 }
 
 pub(crate) fn input(history: &History) -> Vec<Operation<Register>> {
-    let operation = |op: &duress_core::history::registers::Operation| Operation {
+    let operation = |op: &registers::Operation| Operation {
         client_id: None,
         call_time: op.invoked.into(),
         return_time: if op.returned == PENDING {

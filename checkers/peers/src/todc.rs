@@ -1,6 +1,6 @@
 //! Histories for `todc-utils`.
 
-use duress_core::history::registers::PENDING;
+use duress_core::history::registers::{self, PENDING};
 use rayon::prelude::*;
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
@@ -11,26 +11,22 @@ pub(crate) struct Register;
 
 impl Specification for Register {
     type State = u32;
-    type Operation = duress_core::history::registers::Operation;
+    type Operation = registers::Operation;
 
     fn init() -> u32 {
         0
     }
 
-    fn apply(operation: &duress_core::history::registers::Operation, state: &u32) -> (bool, u32) {
+    fn apply(operation: &registers::Operation, state: &u32) -> (bool, u32) {
         crate::step(operation, *state).map_or((false, *state), |after| (true, after))
     }
 }
 
-pub(crate) fn input(
-    history: &duress_core::history::registers::History,
-) -> Vec<History<duress_core::history::registers::Operation>> {
+pub(crate) fn input(history: &registers::History) -> Vec<History<registers::Operation>> {
     crate::by_key(history).into_iter().filter(|operations| !operations.is_empty()).map(of_key).collect()
 }
 
-fn of_key(
-    operations: Vec<duress_core::history::registers::Operation>,
-) -> History<duress_core::history::registers::Operation> {
+fn of_key(operations: Vec<registers::Operation>) -> History<registers::Operation> {
     let mut actions = Vec::new();
     for (process, operation) in operations.into_iter().enumerate() {
         let end =
@@ -42,6 +38,6 @@ fn of_key(
     History::from_actions(actions.into_iter().map(|(_, process, action)| (process, action)).collect())
 }
 
-pub(crate) fn is_linearizable(keys: Vec<History<duress_core::history::registers::Operation>>) -> bool {
+pub(crate) fn is_linearizable(keys: Vec<History<registers::Operation>>) -> bool {
     keys.into_par_iter().all(WGLChecker::<Register>::is_linearizable)
 }

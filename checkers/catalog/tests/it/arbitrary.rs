@@ -6,7 +6,10 @@ use duress_core::history::{
     Stage, Time, Value,
 };
 use duress_health::{faults, stats};
+use duress_invariants::locks::MutualExclusion;
+use duress_invariants::sets::Set;
 use duress_invariants::split_brain;
+use duress_linearizability::registers::Linearizable;
 use proptest::prelude::*;
 
 fn value() -> impl Strategy<Value = Value> {
@@ -120,12 +123,12 @@ proptest! {
         let events = events(steps);
         let run = Run::new(&events, truncated).expect("well formed");
         let checkers: Vec<Box<dyn Judge>> = vec![
-            Box::new(duress_linearizability::registers::Linearizable::default()),
-            Box::new(duress_invariants::locks::MutualExclusion { fencing: false, regrants: false }),
-            Box::new(duress_invariants::locks::MutualExclusion { fencing: true, regrants: false }),
+            Box::new(Linearizable::default()),
+            Box::new(MutualExclusion { fencing: false, regrants: false }),
+            Box::new(MutualExclusion { fencing: true, regrants: false }),
             Box::new(split_brain::SplitBrain),
-            Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses: 0 }),
-            Box::new(duress_invariants::sets::Set { require_convergence: false, witnesses: 0 }),
+            Box::new(Set { require_convergence: true, witnesses: 0 }),
+            Box::new(Set { require_convergence: false, witnesses: 0 }),
             Box::new(stats::Stats { min_ok: 2 }),
             Box::new(faults::FaultsProven),
         ];

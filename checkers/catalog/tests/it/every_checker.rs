@@ -9,6 +9,7 @@ use duress_core::history::{
 };
 use duress_core::seed::Seed;
 use duress_formats::{Format, Imported, Options, read, write};
+use duress_synth::Request;
 
 /// Judges that look at any operations, by what they are for.
 const ANY: [&str; 6] = ["split-brain", "stats", "service-level", "faults-proven", "node-ends", "exceptions"];
@@ -84,8 +85,7 @@ fn a_run_and_its_file_get_the_same_verdict() {
         let anomalies = duress_synth::anomalies(model).unwrap_or_default();
         let kinds = std::iter::once(None).chain(anomalies.iter().map(|(name, _)| Some((*name).to_string())));
         for (seed, anomaly) in kinds.enumerate() {
-            let request =
-                duress_synth::Request { operations: 30, clients: 3, anomaly, ..duress_synth::Request::default() };
+            let request = Request { operations: 30, clients: 3, anomaly, ..Request::default() };
             let Ok(made) = duress_synth::imported(model, Seed(seed as u64), &request) else { continue };
             let events = made.history.events().events;
             let run = Run::new(&events, false).expect("it is well-formed");

@@ -8,6 +8,7 @@ use duress_checker_api::{Budget, Report, Run, Settings};
 use duress_core::history::NilRead;
 use duress_core::seed::Seed;
 use duress_formats::{Options, read};
+use duress_synth::Request;
 
 /// Checks consecutive successful operations such as `write 1; read -> 1`, each by a process of its own.
 fn check_with(model: &str, operations: &str, nil_read: NilRead, settings: &Settings) -> Report {
@@ -126,8 +127,7 @@ fn linearizability_models_certify_both_verdicts() {
         assert!(certifies(model), "{model}");
         for anomaly in [None, Some(duress_synth::anomalies(model).unwrap()[0].0.to_string())] {
             let verdict = if anomaly.is_some() { Invalid } else { Valid };
-            let request =
-                duress_synth::Request { operations: 30, clients: 3, anomaly, ..duress_synth::Request::default() };
+            let request = Request { operations: 30, clients: 3, anomaly, ..Request::default() };
             let made = duress_synth::imported(model, Seed(1), &request).unwrap();
             let report = named(model).unwrap().judge(&Run::imported(&made.history), &settings);
             assert_eq!((report.verdict, report.figures.get("certified")), (verdict, Some(&1.0)), "{model}");

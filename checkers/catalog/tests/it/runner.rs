@@ -4,6 +4,7 @@ use duress_checker_api::{Class, Judge, Report, Results, Run, Settings, Verdict, 
 use duress_checker_fixtures::parse;
 use duress_core::history::Event;
 use duress_health::stats;
+use duress_invariants::sets::Set;
 
 struct Fixed(Report);
 
@@ -65,7 +66,7 @@ fn invalid_beats_unknown_beats_valid() {
 fn results_survive_being_stored() {
     let found = results(vec![
         Box::new(stats::Stats { min_ok: 1 }),
-        Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses: 0 }),
+        Box::new(Set { require_convergence: true, witnesses: 0 }),
         Box::new(Panics),
     ]);
     let text = serde_json::to_string(&found).unwrap();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{Run, text};
+use duress_checker_api::{Run, Span, text};
 use duress_core::history::{Host, Operation, Outcome, Time};
 
 use super::shards::Shard;
@@ -32,7 +32,7 @@ fn acts<'r>(shard: &Shard<'r>) -> Vec<Act<'r>> {
 /// arrived.
 fn answers<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'r>> {
     let run = shard.run;
-    let act = |(operation, span): (usize, &duress_checker_api::Span)| {
+    let act = |(operation, span): (usize, &Span)| {
         let o = &run.operations[operation];
         let (Some(node), Some(term), Some(at)) = (&o.node, o.term, o.ended()) else { return None };
         let completed = span.completed?;

@@ -2,15 +2,17 @@
 
 use duress_checker_api::Judge;
 use duress_checker_fixtures::check_cases;
+use duress_invariants::locks::MutualExclusion;
+use duress_invariants::sets::Set;
 use duress_invariants::split_brain;
 
 fn checker(name: &str) -> Box<dyn Judge> {
     match name {
-        "mutex" => Box::new(duress_invariants::locks::MutualExclusion { fencing: false, regrants: false }),
-        "mutex-fencing" => Box::new(duress_invariants::locks::MutualExclusion { fencing: true, regrants: false }),
+        "mutex" => Box::new(MutualExclusion { fencing: false, regrants: false }),
+        "mutex-fencing" => Box::new(MutualExclusion { fencing: true, regrants: false }),
         "split-brain" => Box::new(split_brain::SplitBrain),
-        "set" => Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses: 0 }),
-        "set-loose" => Box::new(duress_invariants::sets::Set { require_convergence: false, witnesses: 0 }),
+        "set" => Box::new(Set { require_convergence: true, witnesses: 0 }),
+        "set-loose" => Box::new(Set { require_convergence: false, witnesses: 0 }),
         other => panic!("there is no checker {other}"),
     }
 }

@@ -1,7 +1,7 @@
 //! Semaphores, read/write locks, fairness.
 
 use duress_checker_api::Verdict;
-use duress_core::history::{Function, Outcome, Value};
+use duress_core::history::{Function, Operation, Outcome, Value};
 use duress_formats::Imported;
 
 use super::random::{Asked, Draws, HISTORIES, Tally, draws, end, figure, history, judge, judge_with};
@@ -29,7 +29,7 @@ fn held(history: &Imported) -> Vec<(usize, u64, u64)> {
         o.op.f == Function::Acquire && o.outcome == Outcome::Ok
     };
     let until = |at: usize| {
-        let mine = |o: &&duress_formats::Operation| o.process == history.operations[at].process;
+        let mine = |o: &&Operation| o.process == history.operations[at].process;
         let release = history.operations[at..]
             .iter()
             .filter(mine)
@@ -131,7 +131,7 @@ fn bypasses_are_pairs_of_requests() {
         assert_eq!(figure(&report, "bypassed"), held.iter().filter(|a| by(a) > 0).count() as u64, "{n}: {report:?}");
         assert_eq!(figure(&report, "most_bypasses"), held.iter().map(by).max().unwrap());
         assert_eq!(report.verdict == Verdict::Invalid, overlap || held.iter().any(|a| by(a) > 0), "{n}: {report:?}");
-        let waits = |o: &&duress_formats::Operation| {
+        let waits = |o: &&Operation| {
             o.op.f == Function::Acquire && o.completed.is_none() && held.iter().any(|b| asked(b.0) > o.invoked.index)
         };
         assert_eq!(figure(&report, "starved"), history.operations.iter().filter(waits).count() as u64);

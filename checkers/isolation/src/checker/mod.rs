@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
-use duress_checker_api::{Budget, Deadline, Initial, Judge, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{Budget, Deadline, Initial, Judge, Report, Run, Settings, Verdict, of_the_workload, text};
 use duress_core::history::packed::{Numbers, Plain};
 use duress_core::history::{Operation, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
@@ -88,7 +88,7 @@ impl Judge for SetsAt {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        duress_checker_api::of_the_workload(run, |run| {
+        of_the_workload(run, |run| {
             let unfit = |error: Unfit| unfit(self.name(), run, &error);
             let deadline = Deadline::after(settings.budget.time);
             let registers = match sets(&run.operations) {
@@ -146,7 +146,7 @@ impl Judge for Transactions {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        duress_checker_api::of_the_workload(run, |run| self.report(run, settings))
+        of_the_workload(run, |run| self.report(run, settings))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Confirms what the engine says by looking at the transactions again: steps only, no order of versions, no
 //! graph. Simple on purpose; nothing here is shared with what it confirms.
 
+mod schedules;
 mod views;
 
 use std::collections::HashMap;
@@ -8,6 +9,7 @@ use std::time::Instant;
 
 use duress_checker_api::isolation::{Order, Phenomenon};
 
+use self::schedules::Stage;
 use crate::anomaly::{Anomaly, Because, Evidence, Link};
 use crate::history::{End, History, Kind, NONE, Step, What};
 
@@ -70,144 +72,12 @@ pub fn verify_within(history: &History, anomaly: &Anomaly, until: Option<Instant
         Evidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),
         Evidence::Together(transactions) => {
             let snapshots = anomaly.phenomenon == Phenomenon::NoSnapshots;
-            let mut stage = Stage { until, ..Stage::new(history, transactions, snapshots, anomaly.order) };
+            let mut stage = Stage::new(history, transactions, snapshots, anomaly.order, until);
             require(!stage.runs(0), || "there is an order after all".into())?;
             return Ok(stage.effort > 0);
         }
     }
     Ok(!passed(until))
-}
-
-/// Tries every order of some transactions; what they read of others doesn't count.
-struct Stage<'h> {
-    history: &'h History,
-    transactions: &'h [u32],
-    snapshots: bool,
-    order: Order,
-    /// How far each is: not begun, begun, committed.
-    done: Vec<u8>,
-    /// Who wrote each key last, one after the other.
-    writers: HashMap<u32, Vec<u32>>,
-    /// How many more steps are tried.
-    effort: u32,
-    until: Option<Instant>,
-}
-
-impl<'h> Stage<'h> {
-    fn new(history: &'h History, transactions: &'h [u32], snapshots: bool, order: Order) -> Stage<'h> {
-        let done = vec![0; transactions.len()];
-        Stage {
-            history,
-            transactions,
-            snapshots,
-            order,
-            done,
-            writers: HashMap::new(),
-            effort: 20_000_000,
-            until: None,
-        }
-    }
-
-    /// Whether those that are left can run.
-    fn runs(&mut self, committed: usize) -> bool {
-        self.effort = if passed(self.until) { 0 } else { self.effort.saturating_sub(1) };
-        if committed == self.transactions.len() || self.effort == 0 {
-            return committed == self.transactions.len();
-        }
-        for at in 0..self.transactions.len() {
-            if self.effort == 0 {
-                break;
-            }
-            let begins = self.done[at] == 0;
-            let commits = self.done[at] == 1 || (begins && !self.snapshots);
-            if self.done[at] == 2 || (begins && !self.may_begin(at)) {
-                continue;
-            }
-            let before = self.done[at];
-            self.done[at] = if commits { 2 } else { 1 };
-            let keys = if commits { self.writes(at) } else { Vec::new() };
-            for key in &keys {
-                self.writers.entry(*key).or_default().push(self.transactions[at]);
-            }
-            let runs = self.runs(committed + usize::from(commits));
-            for key in &keys {
-                self.writers.entry(*key).or_default().pop();
-            }
-            self.done[at] = before;
-            if runs {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Whether a list, without what others appended, is what was appended so far.
-    fn shows(&self, key: u32, list: &[u32]) -> bool {
-        let writer = |version: &u32| self.history.writer[*version as usize];
-        if list.last().is_some_and(|last| !self.transactions.contains(&writer(last))) {
-            return true;
-        }
-        let known: Vec<u32> = list.iter().map(writer).filter(|writer| self.transactions.contains(writer)).collect();
-        let mut known = known;
-        known.dedup();
-        known == self.writers.get(&key).cloned().unwrap_or_default()
-    }
-
-    fn writes(&self, at: usize) -> Vec<u32> {
-        let steps = self.history.steps(self.transactions[at]).iter();
-        let mut keys: Vec<u32> =
-            steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect();
-        keys.sort_unstable();
-        keys.dedup();
-        keys
-    }
-
-    fn may_begin(&self, at: usize) -> bool {
-        let transaction = self.transactions[at];
-        let circumstances = self.history.transactions[transaction as usize];
-        let must_wait = |other: usize| {
-            let earlier = self.transactions[other];
-            let before = match self.order {
-                Order::Free => false,
-                Order::Session => {
-                    let other = self.history.transactions[earlier as usize];
-                    earlier < transaction && other.session == circumstances.session && other.end == End::Committed
-                }
-                Order::RealTime => self.history.precedes(earlier, transaction),
-            };
-            // Of two that write one key, one begins after the other's commit.
-            let own = self.writes(at);
-            let conflicts = self.done[other] == 1 && self.writes(other).iter().any(|key| own.contains(key));
-            self.done[other] != 2 && (before || conflicts)
-        };
-        if (0..self.transactions.len()).any(|other| other != at && must_wait(other)) {
-            return false;
-        }
-        let mut written: Vec<u32> = Vec::new();
-        self.history.steps(transaction).iter().all(|step| {
-            let version = match step.what {
-                What::Write(_) => {
-                    written.push(step.key);
-                    return true;
-                }
-                What::Unseen => return true,
-                What::Read(version) => version,
-                What::List { from, length } => {
-                    // What it has appended itself stands behind what was there before.
-                    let own = |version: &&u32| self.history.writer[**version as usize] == transaction;
-                    let list = self.history.list(from, length);
-                    let own = list.iter().rev().take_while(own).count();
-                    return self.shows(step.key, &list[..list.len() - own]);
-                }
-            };
-            let last = self.writers.get(&step.key).and_then(|writers| writers.last()).copied();
-            match self.history.writer.get(version as usize) {
-                _ if written.contains(&step.key) => true,
-                None => last.is_none(),
-                Some(writer) => !self.transactions.contains(writer) || last == Some(*writer),
-            }
-        })
-    }
 }
 
 /// Confirms that transactions, run one after the other in an order, read what they did. O(micro-operations

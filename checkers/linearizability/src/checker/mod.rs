@@ -4,10 +4,11 @@ pub(crate) mod decode;
 mod excerpt;
 mod explain;
 mod partitions;
-mod shrink;
+pub(crate) mod shrink;
+pub(crate) mod subject;
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Deadline, Initial, Judge, Report, Run, Settings};
+use duress_checker_api::{Deadline, Initial, Judge, Report, Run, Settings, of_the_workload};
 use duress_core::plugin::{Opt, Opts};
 
 use self::decode::read;
@@ -57,7 +58,7 @@ impl<O: Object> Linearizable<O> {
     /// Decodes and checks a history.
     pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
-        duress_checker_api::of_the_workload(history, |history| match read(&self.0, history, &settings.initial) {
+        of_the_workload(history, |history| match read(&self.0, history, &settings.initial) {
             Ok(read) => self.check(history, &read, deadline, settings),
             Err((place, why)) => Report::unfit(self.0.name(), &place, &why),
         })

@@ -1,10 +1,11 @@
 //! The steps of the linearizability pipeline for any [`Object`]: its monitor or search, and its counterexamples.
 
 use duress_checker_api::{DeadEnd, Deadline, Initial, Limit, Report, Run, Settings, Verdict, operation, text};
-use duress_core::history::Value;
+use duress_core::history::{Operation, Value};
 
 use super::decode::Read;
 use super::shrink::{self, Core};
+use super::subject::Typed;
 use super::{How, Linearizable, explain};
 use crate::object::{NOBODY, Object, Part, after};
 use crate::pipeline::{self, Answer, Checked, Counterexample, Limits, Partitions, Wording};
@@ -207,16 +208,7 @@ impl<O: Object> Linearizable<O> {
                 None => &Value::Nil,
             });
         }
-        values.sort_unstable();
-        let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
-        let what = explain::what(&history.operations[part.sources[stuck] as usize]);
-        (!values.is_empty()).then(|| {
-            format!(
-                "Instead of {what}, possible {} {}.",
-                if values.len() == 1 { "was only" } else { "were" },
-                text::list(&values, INSTEAD)
-            )
-        })
+        describe_alternatives(&history.operations[part.sources[stuck] as usize], values)
     }
 
     fn core(
@@ -240,6 +232,13 @@ impl<O: Object> Linearizable<O> {
             }
             _ => return Core { calls: Vec::new(), blocking: None, rule: None, minimal: false },
         };
-        shrink::of(&self.0, &part.entries, from, deadline, memory, *initial == Initial::Any)
+        shrink::of(&Typed { object: &self.0, entries: &part.entries }, from, deadline, memory, *initial == Initial::Any)
     }
+}
+
+fn describe_alternatives(operation: &Operation, mut values: Vec<&Value>) -> Option<String> {
+    values.sort_unstable();
+    let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
+    let (what, were) = (explain::what(operation), text::by_number(values.len(), "was only", "were"));
+    (!values.is_empty()).then(|| format!("Instead of {what}, possible {were} {}.", text::list(&values, INSTEAD)))
 }

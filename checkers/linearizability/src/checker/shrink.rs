@@ -1,5 +1,5 @@
 //! What is left of an invalid history when everything is taken away that isn't needed for it to
-//! be invalid; and how that is told, with the lines of the input.
+//! be invalid.
 //!
 //! Only what keeps validity may be taken away: what was invoked after the return at which every
 //! order failed, and classes of calls without which a valid history of the object stays valid
@@ -13,9 +13,8 @@ use std::time::Duration;
 
 use duress_checker_api::Deadline;
 
-use crate::object::{NOBODY, Object, after};
-use crate::search::entry::{Entries, Found};
-use crate::search::{Entry, Outcome};
+use super::subject::{Attempt, Interval, Subject, Violation};
+use crate::object::{NOBODY, Object};
 
 /// How long taking away may last.
 pub(super) const LIMIT: Duration = Duration::from_secs(3);
@@ -27,32 +26,26 @@ const FEW: usize = 12;
 pub(super) const LISTED: usize = 24;
 
 /// Calls that can't be ordered.
-pub(super) struct Core {
+pub(crate) struct Core {
     /// The calls, as indices, in the order of their invocations.
-    pub(super) calls: Vec<usize>,
+    pub(crate) calls: Vec<usize>,
     /// The call at whose return every order fails.
-    pub(super) blocking: Option<usize>,
+    pub(crate) blocking: Option<usize>,
     /// The rule that they break, if there is a short one.
-    pub(super) rule: Option<String>,
+    pub(crate) rule: Option<String>,
     /// Whether no class of calls can be taken away any more; otherwise there was no time left.
-    pub(super) minimal: bool,
+    pub(crate) minimal: bool,
 }
 
 /// Reduces a part that has no order: from all of its calls, or from those that are known to have
 /// none.
-pub(super) fn of<O: Object>(
-    object: &O,
-    entries: &Entries<O::Spec>,
-    mut from: Core,
-    deadline: Deadline,
-    memory: usize,
-    unknown: bool,
-) -> Core {
+pub(crate) fn of(subject: &dyn Subject, mut from: Core, deadline: Deadline, memory: usize, unknown: bool) -> Core {
+    let entries = &subject.intervals()[..];
     let limit = || Deadline::after(LIMIT.min(deadline.remaining()));
     let by_rule = from.rule.is_some();
-    let mut reduction = Reduction { object, entries, limit: limit(), memory, by_rule, unknown, horizon: u64::MAX };
+    let mut reduction = Reduction { subject, entries, limit: limit(), memory, by_rule, unknown, horizon: u64::MAX };
     match from.blocking.map(|at| end(&entries[at])) {
-        Some(stuck) if object.looks_ahead() => from = reduction.shortest(from, stuck),
+        Some(stuck) if subject.looks_ahead() => from = reduction.shortest(from, stuck),
         Some(stuck) => {
             reduction.horizon = stuck;
             from.calls.retain(|at| matters_by(&entries[*at], stuck));
@@ -70,7 +63,7 @@ pub(super) fn of<O: Object>(
 
 /// The last calls of a core, if they have no order whatever was before. What was over by then matters only by what it
 /// left behind; what was in progress may have come about before, then or never.
-fn recent<O: Object>(whole: &Reduction<'_, O>, core: &Core) -> Option<Core> {
+fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
     let entries = whole.entries;
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
     for size in sizes.take_while(|size| *size < core.calls.len() && !whole.limit.passed()) {
@@ -100,18 +93,18 @@ fn recent<O: Object>(whole: &Reduction<'_, O>, core: &Core) -> Option<Core> {
 }
 
 /// Takes away what isn't needed.
-fn reduced<O: Object>(reduction: &Reduction<'_, O>, mut core: Core) -> Core {
-    let Reduction { object, entries, limit, .. } = *reduction;
+fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
+    let Reduction { subject, entries, limit, .. } = *reduction;
     if limit.passed() {
         return Core { minimal: false, ..core };
     }
-    for cut in object.cuts(entries, &core.calls) {
+    for cut in subject.cuts(entries, &core.calls) {
         if let Some(less) = reduction.fails(cut) {
             core = less;
             break;
         }
     }
-    let classes = object.classes(entries);
+    let classes = subject.classes(entries);
     let mut groups: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for at in &core.calls {
         if let Some(class) = classes[*at] {
@@ -149,12 +142,12 @@ fn reduced<O: Object>(reduction: &Reduction<'_, O>, mut core: Core) -> Core {
 }
 
 /// When a call returned; after everything else if it didn't.
-fn end<O, R>(entry: &Entry<O, R>) -> u64 {
+fn end(entry: &Interval) -> u64 {
     entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end)
 }
 
 /// Whether a call has a bearing on orders up to a moment: it has returned, or may have changed something.
-fn matters_by<O, R>(entry: &Entry<O, R>, moment: u64) -> bool {
+fn matters_by(entry: &Interval, moment: u64) -> bool {
     entry.invoked < moment && (!entry.passive || end(entry) <= moment)
 }
 
@@ -163,9 +156,9 @@ fn without(calls: &[usize], mut gone: Vec<usize>) -> Vec<usize> {
     calls.iter().copied().filter(|at| gone.binary_search(at).is_err()).collect()
 }
 
-struct Reduction<'o, O: Object> {
-    object: &'o O,
-    entries: &'o Entries<O::Spec>,
+struct Reduction<'o> {
+    subject: &'o dyn Subject,
+    entries: &'o [Interval],
     limit: Deadline,
     memory: usize,
     /// Only what breaks a rule counts: the calls to start from are too few to be searched.
@@ -176,7 +169,7 @@ struct Reduction<'o, O: Object> {
     horizon: u64,
 }
 
-impl<O: Object> Reduction<'_, O> {
+impl Reduction<'_> {
     /// What was invoked before the first return up to which there is no order: for searches that
     /// don't tell it. Before the return of `stuck` there is one. That return becomes the horizon.
     fn shortest(&mut self, mut core: Core, stuck: u64) -> Core {
@@ -202,43 +195,15 @@ impl<O: Object> Reduction<'_, O> {
         if self.limit.passed() {
             return None;
         }
-        let mut entries: Vec<Entry<_, _>> = calls.iter().map(|at| self.entries[*at].clone()).collect();
-        if self.object.looks_ahead() {
+        let mut entries: Vec<Interval> = calls.iter().map(|at| self.entries[*at].clone()).collect();
+        if self.subject.looks_ahead() {
             // It must not see what comes back later.
             entries.iter_mut().filter(|entry| end(entry) > self.horizon).for_each(|entry| entry.returned = None);
         }
-        if !self.unknown {
-            return self.fails_so(calls, &entries, self.horizon);
-        }
-        for past in self.object.pasts(&entries)? {
-            if self.limit.passed() {
-                return None;
-            }
-            let begun = after(self.object, &past, &entries);
-            // Each call of the past has made everything two moments later.
-            self.fails_so((0..begun.len()).collect(), &begun, self.horizon.saturating_add(past.len() as u64 * 2))?;
-        }
-        Some(Core { calls, blocking: None, rule: None, minimal: true })
-    }
-
-    /// These calls, which are `entries`, as a core, if they have no order up to the `horizon`.
-    fn fails_so(&self, calls: Vec<usize>, entries: &Entries<O::Spec>, horizon: u64) -> Option<Core> {
-        let counts = |at: &usize| entries[*at].returned.as_ref().is_none_or(|(end, _)| *end <= horizon);
-        match self.object.monitor(entries) {
-            Some(Found::Order) => return None,
-            Some(Found::Contradiction { rule, calls: blamed }) if blamed.iter().all(counts) => {
-                return Some(Core { calls, blocking: None, rule: Some(rule.to_string()), minimal: true });
-            }
-            _ if self.by_rule => return None,
-            _ => {}
-        }
-        match self.object.search(entries, self.limit, self.memory, false) {
-            Outcome::NotLinearizable { stuck } if counts(&stuck) => {
-                let blocking = (!self.object.looks_ahead()).then_some(calls[stuck]);
-                Some(Core { calls, blocking, rule: None, minimal: true })
-            }
-            _ => None,
-        }
+        let Reduction { limit: deadline, memory, by_rule, unknown, horizon, .. } = *self;
+        let Violation { blocking, rule } =
+            self.subject.violation(&entries, Attempt { deadline, memory, by_rule, unknown, horizon })?;
+        Some(Core { blocking: blocking.map(|at| calls[at]), calls, rule: rule.map(String::from), minimal: true })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks long register histories in packed form.
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Initial, Judge, Report, Run, Settings, coverage, text};
+use duress_checker_api::{Initial, Judge, Report, Run, Settings, Verdict, coverage, text};
 use duress_core::history::packed::{Numbers, Part, Plain};
 use duress_core::history::registers::{Action, History, PENDING};
 use duress_core::history::{Function, NilRead};
@@ -80,7 +80,7 @@ fn figures(report: &mut Report, plain: &Plain, history: &History, completed: usi
         let used = returned.filter(|call| matches!(call.action, Action::Read(_))).count();
         Reads { used, discarded: plain.operations[1].saturating_sub(succeeded) }.account(report);
     }
-    if report.verdict != duress_checker_api::Verdict::Unknown {
+    if report.verdict != Verdict::Unknown {
         // The report may be about the invalid registers only; the others were checked too.
         report.cover(coverage::OPERATIONS, completed, completed);
     }

@@ -74,6 +74,11 @@ where
             found.push(DeadEnd { order, impossible: due, instead });
         }
     }
+    longest(found)
+}
+
+/// Not generic, so that the sort is compiled once.
+fn longest(mut found: Vec<DeadEnd>) -> Vec<DeadEnd> {
     found.sort_by(|a, b| b.order.len().cmp(&a.order.len()).then_with(|| a.order.cmp(&b.order)));
     found.truncate(TOLD);
     found

@@ -152,10 +152,11 @@ where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     fn new(initial: S, entries: &'a [Entry<S::Op, S::Ret>]) -> Self {
-        let mut by_invocation: Vec<usize> = (0..entries.len()).collect();
-        by_invocation.sort_by_key(|i| entries[*i].invoked);
+        // Sorting pairs needs no closure, so all specifications share one copy of the sort.
+        let mut by_invocation: Vec<(u64, usize)> = entries.iter().map(|entry| entry.invoked).zip(0..).collect();
+        by_invocation.sort_unstable();
         let (returned, indeterminate): (Vec<usize>, Vec<usize>) =
-            by_invocation.into_iter().partition(|i| entries[*i].returned.is_some());
+            by_invocation.into_iter().map(|(_, i)| i).partition(|i| entries[*i].returned.is_some());
         // (moment, is a return, rank of the operation)
         let mut events = Vec::with_capacity(returned.len() * 2);
         for (i, entry) in returned.iter().enumerate() {
@@ -335,7 +336,8 @@ where
         let (skipped, words) = self.linearized.window();
         let key = Configuration { skipped, words: words.into(), state: self.state.clone() };
         let used = if self.thrifty { &[] } else { self.used.trimmed() };
-        let key_bytes = words.len() * 8 + size_of::<Configuration<S>>() + CONFIGURATION_OVERHEAD;
+        let key_bytes =
+            words.len() * 8 + size_of::<Configuration<S>>() + self.state.heap_bytes() + CONFIGURATION_OVERHEAD;
         let sets = self.seen.entry(key).or_default();
         if sets.iter().any(|set| is_subset(set, used)) {
             return false;

@@ -2,10 +2,11 @@
 
 use duress_checker_api::Judge;
 use duress_checker_fixtures::check_cases;
+use duress_linearizability::registers::Linearizable;
 
 fn checker(name: &str) -> Box<dyn Judge> {
     match name {
-        "linearizable" => Box::new(duress_linearizability::registers::Linearizable::default()),
+        "linearizable" => Box::new(Linearizable::default()),
         other => panic!("there is no checker {other}"),
     }
 }

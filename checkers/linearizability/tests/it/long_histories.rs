@@ -1,6 +1,6 @@
 //! Long histories: within the budget, and the same whatever the number of threads.
 
-use duress_checker_api::{Judge, RegisterOp, Run, Settings, Verdict};
+use duress_checker_api::{Judge, RegisterOp, Report, Run, Settings, Verdict};
 use duress_core::history::{Client, Completion, Event, EventKind, Function, Invocation, Outcome, Process, Time, Value};
 use duress_core::seed::Seed;
 use duress_linearizability::registers::Linearizable;
@@ -65,7 +65,7 @@ fn history(seed: Seed, operations: u64, keys: u64, processes: u64, corrupt: Opti
     events.into_iter().map(|(at, _, kind)| Event { time: Time(at * 1000), kind }).collect()
 }
 
-fn check(events: &[Event]) -> duress_checker_api::Report {
+fn check(events: &[Event]) -> Report {
     let settings = Settings { certify: true, ..Settings::default() };
     Linearizable::default().judge(&Run::new(events, false).expect("well formed"), &settings)
 }

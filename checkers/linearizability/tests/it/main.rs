@@ -1,6 +1,7 @@
 //! The linearizability checkers against naive oracles, other implementations and snapshots.
 
 mod cases;
+mod custom;
 mod engine;
 mod long_histories;
 mod models;

@@ -11,7 +11,7 @@ pub use duress_checker_api::{
 
 pub mod engine {
     pub use duress_core::history::registers::{Action, History, Operation, PENDING};
-    pub use duress_linearizability::engine::{KeyAnswer, KeySearch, Method, check};
+    pub use duress_linearizability::engine::{KeyAnswer, KeySearch, Method, check, search};
 
     pub mod online {
         pub use duress_linearizability::engine::online::{Online, State, Violation};

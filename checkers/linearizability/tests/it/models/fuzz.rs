@@ -80,7 +80,7 @@ macro_rules! agree {
 
         #[test]
         fn no_model_is_left_out() {
-            // Transactions have an oracle of their own, in `duress-transactions`.
+            // Transactions have an oracle of their own, in `duress-isolation`.
             let known = [$($model,)* "list-append", "rw-register"];
             let all = duress_synth::models().into_iter();
             let missing: Vec<_> = all.filter(|model| !known.contains(model)).collect();

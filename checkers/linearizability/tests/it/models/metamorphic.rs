@@ -1,7 +1,7 @@
 //! Changes to a history of which it is known what they do to the verdict.
 
 use duress_checker_api::Verdict;
-use duress_core::history::{Moment, Outcome, Value};
+use duress_core::history::{Moment, Operation, Outcome, Value};
 use duress_core::seed::Seed;
 use duress_formats::Imported;
 use duress_synth::models;
@@ -125,7 +125,7 @@ fn dropping_an_operation_that_nobody_needs_changes_nothing() {
     for model in models() {
         for seed in seeds() {
             let history = tiny::history(model, Seed(seed));
-            let without = |keep: &dyn Fn(&duress_formats::Operation) -> bool| {
+            let without = |keep: &dyn Fn(&Operation) -> bool| {
                 let operations = history.operations.iter().filter(|o| keep(o)).cloned().collect();
                 Imported { operations, ..history.clone() }
             };

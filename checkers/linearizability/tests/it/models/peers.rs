@@ -112,7 +112,7 @@ fn todc(model: &'static str, history: &Imported) -> bool {
 
 #[test]
 fn the_models_agree_with_searches_of_others() {
-    // Transactions have another oracle, in `duress-transactions`.
+    // Transactions have another oracle, in `duress-isolation`.
     for model in models().into_iter().filter(|model| !["list-append", "rw-register"].contains(model)) {
         let mut invalid = 0;
         let seeds = (count() / 150).clamp(100, 40_000);
