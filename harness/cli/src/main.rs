@@ -1,9 +1,29 @@
-//! The `duress` binary: the plugs that its manifest lists. All else is the library's.
+//! The `duress` binary: registers the plugins and runs the command line.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     duress::built_from(option_env!("DURESS_COMMIT"));
-    // `build.rs` writes it.
-    include!(concat!(env!("OUT_DIR"), "/plugs.rs")).main()
+    // The built-in workloads, checkers and backends are always registered, ahead of the ones listed here.
+    let plugins = duress::Plugins {
+        targets: &[
+            // The first target of the first list, `paxos`, is the default.
+            duress_bundled::TARGETS,
+            duress_process::TARGETS,
+            duress_compose::TARGETS,
+            duress_maelstrom::TARGETS,
+            // `cargo xtask new target` adds its line above this one.
+        ],
+        workloads: &[
+            duress_failure_detection::WORKLOADS,
+            // `cargo xtask new workload` adds its line above this one.
+        ],
+        checkers: &[
+            // `cargo xtask new checker` adds its line above this one.
+        ],
+        backends: &[
+            // `cargo xtask new backend` adds its line above this one.
+        ],
+    };
+    plugins.main()
 }

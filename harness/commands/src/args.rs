@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use duress_scenario::Options;
 
 use crate::backends;
 
@@ -61,6 +62,25 @@ pub(crate) struct ScenarioArgs {
     /// Print the results as JSON instead of a summary
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+impl ScenarioArgs {
+    /// These arguments as options for the scenario parser. `time` is the value of `--time`.
+    pub(crate) fn options(&self, time: Option<&str>) -> Options {
+        Options {
+            target: self.target.clone(),
+            bug: self.bug.clone(),
+            workload: self.workload.clone(),
+            faults: self.faults.as_ref().map(|kinds| kinds.join(",")),
+            checkers: self.checkers.as_ref().map(|names| names.join(",")),
+            time: time.map(str::to_string),
+            nodes: self.nodes.clone(),
+            concurrency: self.concurrency.clone(),
+            rate: self.rate.clone(),
+            seed: self.seed.map(|seed| seed.to_string()),
+            set: self.set.clone(),
+        }
+    }
 }
 
 fn seed(text: &str) -> Result<u64, String> {

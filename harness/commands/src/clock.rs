@@ -1,18 +1,18 @@
 //! `duress clock`: skews or shows the clocks of any running process. Runs also start it, with
 //! `--supervise`, as the supervisor of a host's clock.
 
-mod keeper;
-
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use duress_clock::{Change, Clock, ClockError, State, family, read};
+use duress_clock::{Change, Clock, State};
 use duress_core::plugin::duration;
+use duress_engine::Failure;
+use duress_operate::clock_skew;
+use duress_operate::clock_skew::Selection;
 
-use crate::exit::Failure;
-use crate::out;
+use crate::console;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -134,27 +134,20 @@ impl ClockArgs {
             _ => None,
         }
     }
-
-    fn changes(&self, change: Change) -> Vec<(Clock, Change)> {
-        self.clocks.iter().map(|which| (Clock::from(*which), change)).collect()
-    }
-
-    fn processes(&self) -> Vec<i32> {
-        if self.tree { family(self.pid) } else { vec![self.pid] }
-    }
 }
 
 pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
     if args.supervise {
-        return duress_clock::supervise().map(|()| ExitCode::SUCCESS).map_err(failure);
+        return clock_skew::supervise().map(|()| ExitCode::SUCCESS);
     }
+    let clocks = args.clocks.iter().copied().map(Clock::from).collect();
+    let selection =
+        Selection { pid: args.pid, tree: args.tree, clocks, on_state: &|pid, state| show(args, pid, state) };
     let Some(change) = args.change() else {
         if args.lasts.is_some() {
             return Err(Failure::Usage("--for needs a change: --jump, --rate, --strobe or --freeze".into()));
         }
-        for pid in args.processes() {
-            show(args, pid, &read(pid).map_err(failure)?);
-        }
+        clock_skew::inspect(&selection)?;
         return Ok(ExitCode::SUCCESS);
     };
     if change != Change::Reset && !args.kept {
@@ -162,15 +155,11 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
         let _ = writeln!(std::io::stderr(), "{DEADLINE_WARNING}");
     }
     match args.lasts.filter(|_| change != Change::Reset) {
-        Some(_) if !args.kept => keeper::employ(args),
-        lasts => keeper::hold(args, change, lasts),
-    }
-}
-
-fn failure(error: ClockError) -> Failure {
-    match error {
-        ClockError::Gone(_) | ClockError::Range(_) | ClockError::Backwards(..) => Failure::Usage(error.to_string()),
-        other => Failure::infrastructure("can't skew the clocks", other),
+        Some(_) if !args.kept => {
+            let arguments: Vec<_> = std::env::args_os().skip(1).chain(["--kept".into()]).collect();
+            clock_skew::hold_in_child(&selection, &arguments).map(ExitCode::from)
+        }
+        lasts => clock_skew::hold(&selection, change, lasts).map(|()| ExitCode::SUCCESS),
     }
 }
 
@@ -187,7 +176,7 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
         };
         let clocks: serde_json::Map<String, serde_json::Value> = state.clocks.iter().map(clock).collect();
         let state = serde_json::json!({ "pid": pid, "replaced": state.replaced, "clocks": clocks });
-        say(&out::object("clock", None, state).to_string());
+        say(&console::object("clock", None, state).to_string());
         return;
     }
     if !state.replaced {
@@ -204,7 +193,7 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
 
 /// Says something to whoever still listens: that nobody does must not keep a clock from its reset.
 fn say(line: &str) {
-    let _ = writeln!(std::io::stdout(), "{}", crate::out::escaped(line));
+    let _ = writeln!(std::io::stdout(), "{}", crate::console::escaped(line));
 }
 
 #[cfg(test)]

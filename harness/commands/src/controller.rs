@@ -1,26 +1,22 @@
 //! The harness inside its sandbox: carries out the run of a run directory.
 
 use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::Args;
 use duress_core::history::Phase;
-use duress_engine::real::{Controller, How, online_checker};
+use duress_engine::real::{Controller, How};
 use duress_engine::signals::Signals;
 use duress_engine::{Failure, RunDir};
 use duress_run::{Progress, Wish};
 use indicatif::{ProgressBar, ProgressStyle};
-use tokio::sync::mpsc;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::frontend::engine;
-use crate::keep::listen::{self, Listener};
 
 // For the harness inside its sandbox.
 #[derive(Debug, Args)]
@@ -64,7 +60,11 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
         .map_err(|e| Failure::infrastructure("can't start the runtime", e))?;
     runtime.block_on(async {
         let (stop, stopped) = tokio::sync::watch::channel(false);
-        let mut end = args.hand.as_ref().map(|socket| by_hand(socket, &directory, &mut controller)).transpose()?;
+        let mut end = args
+            .hand
+            .as_ref()
+            .map(|socket| duress_operate::server::attach(engine(), socket, &directory, &mut controller))
+            .transpose()?;
         let listening = Signals::listen();
         tokio::spawn(async move {
             // A signal may have come before anybody listened.
@@ -91,21 +91,6 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
         ended
     })?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Has a run listen to whoever keeps it. What it gives back ends the main phase.
-fn by_hand(socket: &Path, directory: &RunDir, controller: &mut Controller) -> Result<mpsc::Sender<Wish>, Failure> {
-    let scenario = controller.scenario().clone();
-    let violated = Arc::new(AtomicBool::new(false));
-    let checker = online_checker::of(&scenario).map(|checker| listen::onlooker(checker, violated.clone()));
-    let to = controller.control_channel(checker);
-    let notes = directory.by_hand();
-    let failed = |e| Failure::infrastructure("nobody can reach this cluster", e);
-    std::fs::File::create(&notes).map_err(failed)?;
-    let socket = tokio::net::UnixListener::bind(socket).map_err(failed)?;
-    let listener = Listener { scenario, to: to.clone(), violated, notes };
-    tokio::spawn(listener.listen(socket));
-    Ok(to)
 }
 
 fn log_to(directory: &RunDir) -> Result<(), Failure> {

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_engine::Failure;
 use duress_formats::{Format, Loss, losses, write};
 use serde_json::json;
 
-use crate::check::input::{self, Named, Reading};
-use crate::exit::Failure;
-use crate::out;
+use crate::check::input;
+use crate::check::input::{Named, Reading};
+use crate::console;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -46,7 +47,7 @@ pub(crate) struct ConvertArgs {
 }
 
 pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
-    out::apart(args.json, &args.out)?;
+    console::apart(args.json, &args.out)?;
     let to = match args.to {
         Some(Named(Some(format))) => format,
         Some(Named(None)) | None => by_name(&args.out)?,
@@ -72,8 +73,8 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     file.flush().map_err(failed)?;
     if args.json {
         let operations = read.history.operations.len();
-        let written = json!({ "file": args.out.to_string_lossy(), "format": to.name(), "operations": operations, "lost": out::lost(&lost) });
-        out::json("convert", None, written);
+        let written = json!({ "file": args.out.to_string_lossy(), "format": to.name(), "operations": operations, "lost": console::lost(&lost) });
+        console::json("convert", None, written);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -100,7 +101,7 @@ struct Said;
 
 impl Write for Said {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        out::write(bytes);
+        console::write(bytes);
         Ok(bytes.len())
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, Registry, exit, program, signals};
 use duress_report::text::shell_path;
 
-use crate::out;
+use crate::console;
 
 static ENGINE: OnceLock<Engine> = OnceLock::new();
 
@@ -30,7 +30,7 @@ pub(crate) fn engine() -> &'static Engine {
 
 /// Reports that a signal ended the command before it had a verdict, and exits.
 pub(crate) fn exit_interrupted(message: String) -> ! {
-    out::failure(&Failure::Interrupted(message));
+    console::failure(&Failure::Interrupted(message));
     std::process::exit(exit::UNKNOWN.into())
 }
 
@@ -42,7 +42,7 @@ impl Frontend for Terminal {
     }
 
     fn directory_created(&self, directory: &Path) {
-        out::kept_in(directory);
+        console::kept_in(directory);
     }
 
     /// The first signal stops the run gracefully, and the second kills it. A signal during checking ends the process.

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_checkers::generate::{self, Label, Request};
-use duress_checkers::transactions::Level;
+use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
 use duress_detect::declare_model;
+use duress_engine::Failure;
 use duress_formats::{Format, header_lines, write};
+use duress_synth::{Label, Request};
 use serde_json::json;
 
 use crate::check::input::{Named, format};
 use crate::check::level;
-use crate::exit::Failure;
-use crate::{convert, out};
+use crate::{console, convert};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -126,8 +126,8 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         _ => Format::Edn,
     };
     let path = args.output.as_deref().unwrap_or(Path::new("-"));
-    out::apart(args.json, path)?;
-    let seed = args.seed.unwrap_or_else(crate::options::fresh_seed);
+    console::apart(args.json, path)?;
+    let seed = args.seed.unwrap_or_else(duress_engine::scenario::fresh_seed);
     let is_transactions = matches!(args.model.as_str(), "list-append" | "rw-register");
     if args.level.is_some() && !is_transactions {
         return Err(Failure::Usage("--level is for the models list-append and rw-register".into()));
@@ -145,7 +145,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         skew: args.skew,
     };
     let mut made =
-        generate::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
+        duress_synth::imported(&args.model, Seed(seed), &request).map_err(|unfit| Failure::Usage(unfit.to_string()))?;
     declare_model(&mut made.history, &args.model, to);
     let failed = |e| Failure::infrastructure(&format!("can't write {}", path.display()), e);
     let mut file = convert::open(path)?;
@@ -155,9 +155,9 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         let written = json!({
             "file": path.to_string_lossy(), "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
             "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made, to),
-            "lost": out::lost(&lost),
+            "lost": console::lost(&lost),
         });
-        out::json("generate", None, written);
+        console::json("generate", None, written);
         return Ok(ExitCode::SUCCESS);
     }
     for loss in lost.iter().filter(|loss| loss.grave) {
@@ -168,7 +168,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Where the operation is at which it goes wrong.
-fn line(made: &generate::Labelled, to: Format) -> Option<u64> {
+fn line(made: &duress_synth::Labelled, to: Format) -> Option<u64> {
     let operation = made.history.operations.get(made.planted?)?;
     Some((operation.invoked.line + header_lines(&made.history, to)) as u64)
 }
@@ -183,7 +183,7 @@ fn word(label: Label) -> &'static str {
 }
 
 /// The same in words, with the reason.
-fn label(made: &generate::Labelled, to: Format, anomaly: Option<&str>) -> String {
+fn label(made: &duress_synth::Labelled, to: Format, anomaly: Option<&str>) -> String {
     let planted = match (anomaly, line(made, to)) {
         (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),
         (Some(anomaly), None) => format!(": there was no fit place for {anomaly}"),

@@ -10,7 +10,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use duress_checkers::{Class, Verdict};
+use duress_artifacts::caveats::price_of_lies;
+use duress_checker_api::{Class, Verdict};
 use duress_engine::files::write;
 use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport};
 use duress_engine::scenario::{describe, duration};
@@ -23,7 +24,7 @@ use serde_json::json;
 
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
-use crate::{options, out, reports};
+use crate::{console, options, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -92,7 +93,7 @@ impl HuntArgs {
 }
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
-    crate::outputs::begin(&args.reports, None);
+    crate::report_files::begin(&args.reports, None);
     let asked = &args.asked;
     let scenario = options::scenario(asked, None)?;
     let progress = Arc::new(Progress::default());
@@ -118,7 +119,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
             show_event(event, &progress, &mut spinner);
         }
     })?;
-    let respected = reports::price_of_lies(&scenario, &how.extras.kinds).or_else(|| assumption(&scenario, &how.extras));
+    let respected = price_of_lies(&scenario, &how.extras.kinds).or_else(|| assumption(&scenario, &how.extras));
     let mut results = results(&report, respected.as_deref());
     write(&directory.path().join("hunt.json"), format!("{results:#}\n").as_bytes())?;
     let stored = coverage::stored(&report.coverage);
@@ -134,7 +135,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
             .then(|| directory.report())
             .map(|file| json!(file.to_string_lossy()))
             .unwrap_or_default();
-        out::json("hunt", Some(&scenario), results);
+        console::json("hunt", Some(&scenario), results);
     } else {
         say(coverage::table(&report.coverage));
         say(facts(&report.stats));

@@ -5,10 +5,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_adapter::Start;
-
-use crate::exit::Failure;
-use crate::{out, outputs, plugs, program};
+use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
+
+use crate::console;
+use crate::frontend::engine;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -35,7 +36,7 @@ pub(crate) struct InitArgs {
 
 /// What the targets of this program have to begin from.
 fn starts() -> impl Iterator<Item = &'static Start> {
-    plugs::kits().flat_map(|kit| kit.starts())
+    engine().targets().flat_map(|kit| kit.starts())
 }
 
 fn kinds() -> clap::builder::PossibleValuesParser {
@@ -56,11 +57,11 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
     for (name, text) in start.files {
         // Its comments say how to run it, from the directory that it has here.
-        outputs::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
+        files::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
     }
     let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
     if args.json {
-        out::json("init", None, serde_json::json!({ "files": files }));
+        console::json("init", None, serde_json::json!({ "files": files }));
         return Ok(ExitCode::SUCCESS);
     }
     files.iter().for_each(|file| println!("wrote {file}"));

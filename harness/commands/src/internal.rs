@@ -9,11 +9,11 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_adapter::AsPrograms;
 use duress_deploy_api::Network;
+use duress_engine::Failure;
 use duress_runtime::NodeConfig;
 use serde::de::DeserializeOwned;
 
-use crate::exit::Failure;
-use crate::{doctor, plugs};
+use crate::frontend::engine;
 
 // For processes that only `duress` itself starts.
 #[derive(Debug, Args)]
@@ -52,7 +52,7 @@ fn log() {
 pub(crate) fn node(args: &InternalArgs) -> Result<ExitCode, Failure> {
     log();
     let config: NodeConfig = config(args)?;
-    let kit = plugs::kit(&config.target).and_then(|kit| kit.machines());
+    let kit = engine().target(&config.target).and_then(|kit| kit.machines());
     let kit = kit.ok_or_else(|| Failure::Usage(format!("there is no machine {:?}", config.target)))?;
     kit.run_node(config, control(args)?).map_err(|e| Failure::infrastructure("the node failed", e))?;
     Ok(ExitCode::SUCCESS)
@@ -74,7 +74,7 @@ pub(crate) fn attend(args: &InternalArgs) -> Result<ExitCode, Failure> {
 /// Becomes what the image of this host runs.
 pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
     let (kit, config) = programs(args)?;
-    Err(Failure::Infrastructure(kit.contained(config, duress_agent::image_starts())))
+    Err(Failure::Infrastructure(kit.contained(config, duress_docker::image_starts())))
 }
 
 /// Runs the clients of a host that ask a target of programs.
@@ -95,7 +95,7 @@ fn of_programs(
 /// The target of programs that is meant, and what it needs to know.
 fn programs(args: &InternalArgs) -> Result<(&'static dyn AsPrograms, serde_json::Value), Failure> {
     let (target, config): (String, serde_json::Value) = config(args)?;
-    let kit = plugs::kit(&target).and_then(|kit| kit.programs());
+    let kit = engine().target(&target).and_then(|kit| kit.programs());
     Ok((kit.ok_or_else(|| Failure::Usage(format!("there are no programs {target:?}")))?, config))
 }
 
@@ -111,12 +111,12 @@ pub(crate) fn agent(args: &AgentArgs) -> Result<ExitCode, Failure> {
 
 /// Serves as the first process of a virtual machine.
 pub(crate) fn machine() -> Result<ExitCode, Failure> {
-    duress_agent::machine().map_err(|e| Failure::Usage(e.to_string()))?;
+    duress_qemu::machine().map_err(|e| Failure::Usage(e.to_string()))?;
     Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn tell_time() -> Result<ExitCode, Failure> {
-    doctor::tell_time().map_err(|e| Failure::infrastructure("can't tell the time", e))?;
+    duress_doctor::host::tell_time().map_err(|e| Failure::infrastructure("can't tell the time", e))?;
     Ok(ExitCode::SUCCESS)
 }
 

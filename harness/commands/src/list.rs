@@ -3,19 +3,16 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_core::plugin::{Bug, Opt, Plugs, docs};
+use duress_deploy_api::Family;
+use duress_engine::{Failure, SIM};
+use serde_json::Value;
 use tabled::builder::Builder;
 use tabled::settings::peaker::Priority;
 use tabled::settings::{Style, Width};
 
-use duress_checkers::generate;
-use duress_core::plugin::{Bug, Opt, Plugs, docs};
-use duress_deploy_api::Family;
-
-use serde_json::Value;
-
-use crate::backends::SIM;
-use crate::exit::Failure;
-use crate::{out, plugs};
+use crate::console;
+use crate::frontend::engine;
 
 /// Reported for every run that stored data, without being chosen.
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
@@ -25,7 +22,7 @@ const LOG_PATTERNS: (&str, &str) =
 
 /// Every judge, with one line each.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
-    plugs::judges().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
+    engine().checkers().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
 }
 
 /// What can be listed.
@@ -50,7 +47,7 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
-    let (plugs, asked) = (plugs::all(), args.what.is_some());
+    let (plugs, asked) = (engine().definitions(), args.what.is_some());
     let sections = match args.what.as_deref() {
         None => SECTIONS.to_vec(),
         Some(what) => SECTIONS.into_iter().chain(MORE).filter(|known| *known == what).collect(),
@@ -58,7 +55,7 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
     let sections = sections.into_iter();
     if args.json {
         let lists = sections.map(|what| (what.to_owned(), section(what, &plugs).json()));
-        out::json("list", None, Value::Object(lists.collect()));
+        console::json("list", None, Value::Object(lists.collect()));
         return Ok(ExitCode::SUCCESS);
     }
     for what in sections {
@@ -79,8 +76,8 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
 pub(crate) fn models() {
     const WIDTH: usize = 80;
     println!("Models of histories (duress check PATH --model)");
-    let widest = plugs::judges().iter().map(|model| model.name().len()).max().unwrap_or_default() + 3;
-    for model in plugs::judges() {
+    let widest = engine().checkers().iter().map(|model| model.name().len()).max().unwrap_or_default() + 3;
+    for model in engine().checkers() {
         print!(" {:<width$}", model.name(), width = widest - 1);
         let mut at = widest;
         for word in model.about().split(' ') {
@@ -98,12 +95,12 @@ pub(crate) fn models() {
 
 /// What can be wrong with a generated history.
 pub(crate) fn anomalies() {
-    println!("{}\n", section("anomalies", &plugs::all()).text());
+    println!("{}\n", section("anomalies", &engine().definitions()).text());
 }
 
 /// What is said of a fault, a selector, a grudge or a judge.
 pub(crate) fn about(name: &str) -> Option<String> {
-    let plugs = plugs::all();
+    let plugs = engine().definitions();
     let of = |what: &&str| {
         let list = section(what, &plugs);
         let row = list.rows.into_iter().find(|row| row[0] == name)?;
@@ -146,7 +143,7 @@ impl List {
         self.rows.iter().for_each(|row| builder.push_record(&row[..self.shown]));
         let mut table = builder.build();
         table.with(Style::blank());
-        if let Some(width) = out::options().width {
+        if let Some(width) = console::options().width {
             table.with(Width::wrap(width).priority(Priority::max(true)).keep_words(true));
         }
         // The last column is padded, too, which in a pipe makes every line as long as the longest.
@@ -181,7 +178,7 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
             List::new(title, &["family", "name", "about"], all.into_iter().map(|row| row.map(str::to_owned)))
         }
         WORLDS => {
-            let real = plugs::backends().iter().map(|backend| {
+            let real = engine().backends().iter().map(|backend| {
                 let [links, frames, processes, clocks, disks] =
                     Family::ALL.map(|family| backend.takes(family).to_owned());
                 [backend.name().to_owned(), backend.about().to_owned(), links, frames, processes, clocks, disks]
@@ -216,16 +213,16 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
         }
         "checkers" => List::new("Checkers", NAMED, checkers().map(row)),
         "models" => {
-            let all = duress_checkers::all().map(|model| (model.name(), model.about()));
+            let all = duress_catalog::all().map(|model| (model.name(), model.about()));
             List::new("Models of histories (duress check PATH --model)", NAMED, all.map(row))
         }
         "anomalies" => {
             let of = |model: &'static str| {
-                let all = generate::anomalies(model).unwrap_or_default().into_iter();
+                let all = duress_synth::anomalies(model).unwrap_or_default().into_iter();
                 all.map(move |(anomaly, about)| [model.to_owned(), anomaly.to_string(), about.to_string()])
             };
             let title = "Anomalies of generated histories (duress generate --model --anomaly)";
-            List::new(title, &["model", "name", "about"], generate::models().into_iter().flat_map(of))
+            List::new(title, &["model", "name", "about"], duress_synth::models().into_iter().flat_map(of))
         }
         _ => bugs(plugs),
     }
@@ -261,16 +258,16 @@ fn bugs(plugs: &Plugs<'_>) -> List {
 
 #[cfg(test)]
 mod tests {
+    use duress_engine::assemble;
     use duress_scenario::{Options, Scenario};
 
     use super::*;
-    use crate::assemble;
 
     /// A checker that may judge a run and isn't listed could not be looked up.
     #[test]
     fn every_checker_of_a_run_is_listed() {
         let listed: Vec<&str> = checkers().map(|(name, _)| name).collect();
-        let plugs = plugs::all();
+        let plugs = engine().definitions();
         let mut pairs = 0;
         for target in plugs.targets {
             for workload in plugs.workloads {
@@ -289,13 +286,13 @@ mod tests {
                     Err(error) => panic!("{error}"),
                 };
                 pairs += 1;
-                for checker in assemble::checkers(&scenario, None) {
+                for checker in assemble::checkers(engine(), &scenario, None) {
                     assert!(listed.contains(&checker.name()), "{} is not listed", checker.name());
                 }
             }
         }
         assert!(pairs >= 10, "only {pairs} targets and workloads go together");
-        let logs = duress_checkers::log_patterns::check(std::iter::empty(), duress_checkers::log_patterns::FAILURES);
+        let logs = duress_health::log_patterns::check(std::iter::empty(), duress_health::log_patterns::FAILURES);
         assert!(listed.contains(&&*logs.checker), "{} is not listed", logs.checker);
     }
 }

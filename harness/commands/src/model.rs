@@ -16,8 +16,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use smol_str::ToSmolStr;
 
+use crate::console;
 use crate::frontend::engine;
-use crate::out;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -152,7 +152,7 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     }
     let report = explored(model);
     if args.json {
-        out::json("model", Some(&scenario), results(&scenario, &report));
+        console::json("model", Some(&scenario), results(&scenario, &report));
     } else {
         println!("{report}");
         if let Some(counterexample) = report.outcome.counterexample.as_ref().filter(|_| args.chart) {

@@ -2,27 +2,14 @@
 
 use duress_engine::{Failure, program};
 use duress_report::text::{shell_path, shell_word};
-use duress_scenario::{Options, Scenario};
+use duress_scenario::Scenario;
 
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::frontend::engine;
 
 /// The scenario that the command line asks for, with a seed. `time` is its `--time`.
 pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
-    let options = Options {
-        target: args.target.clone(),
-        bug: args.bug.clone(),
-        workload: args.workload.clone(),
-        faults: args.faults.as_ref().map(|kinds| kinds.join(",")),
-        checkers: args.checkers.as_ref().map(|names| names.join(",")),
-        time: time.map(str::to_string),
-        nodes: args.nodes.clone(),
-        concurrency: args.concurrency.clone(),
-        rate: args.rate.clone(),
-        seed: args.seed.map(|seed| seed.to_string()),
-        set: args.set.clone(),
-    };
-    duress_engine::scenario::load(engine(), args.scenario.as_deref(), &options)
+    duress_engine::scenario::load(engine(), args.scenario.as_deref(), &args.options(time))
 }
 
 /// The command that asks for the same again. In the real world the seed fixes what is asked for,

@@ -7,17 +7,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_bundle::Bundled;
 use duress_deploy_api::Backend;
-use duress_engine::replay::{self, Source, cluster, finding_in, stored_simulation};
+use duress_engine::replay::{Source, cluster, finding_in, stored_simulation};
 use duress_engine::scenario::describe;
-use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real};
+use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real, replay};
 use duress_hunt::{Property, Repro};
 use duress_scenario::Scenario;
 use serde_json::json;
 
-use crate::bundle::{self, Bundled};
 use crate::frontend::engine;
-use crate::{backends, out};
+use crate::{backends, console};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
@@ -68,9 +68,9 @@ impl ReplayArgs {
 
 pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let path = if args.file.is_dir() { finding_in(&args.file)? } else { args.file.clone() };
-    let (bytes, file) = match bundle::is_bundle(&path) {
+    let (bytes, file) = match duress_bundle::is_bundle(&path) {
         false => (files::read(&path)?, path.display().to_string()),
-        true => match bundle::open(&path)? {
+        true => match duress_bundle::open(&path)? {
             (Bundled::Finding(bytes, name), _) => (bytes, name),
             (Bundled::Run(scenario, broken), version) => return bundled(&scenario, &broken, &version, args),
             (Bundled::Simulation(scenario, broken), _) => {
@@ -100,7 +100,7 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
         Some(world) => world,
         None => backends::default(),
     };
-    let scenario = bundle::restore(&args.file, scenario, args.allow_programs, &args.out)?;
+    let scenario = duress_bundle::restore(engine(), &args.file, scenario, args.allow_programs, &args.out)?;
     if !args.json && version != env!("CARGO_PKG_VERSION") {
         println!("written by Duress {version}; this is {}", program::version());
     }
@@ -164,7 +164,7 @@ fn play(
         let verdict = verdict.as_ref().ok();
         let result =
             json!({ "verdict": verdict, "property": property, "summary": words, "counts": counts, "runs": runs });
-        out::json("replay", Some(scenario), result);
+        console::json("replay", Some(scenario), result);
     } else {
         println!("\n{words}");
     }

@@ -6,22 +6,23 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
 
-use duress_checkers::{Class, Verdict};
+use duress_artifacts::{ci, html};
+use duress_checker_api::{Class, Verdict};
 use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, Family};
-use duress_engine::real::{self, How, online_checker};
+use duress_engine::real::{How, online_checker};
 use duress_engine::scenario::describe;
-use duress_engine::{Failure, Judged, RunDir, SIM};
+use duress_engine::{Failure, Judged, RunDir, SIM, real};
 use duress_fault::Kind;
 use duress_report::ci::Promise;
 use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
 use crate::frontend::engine;
-use crate::{options, outputs, reports};
+use crate::{options, report_files, reports};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
-    outputs::begin(&args.reports, args.perfetto.as_deref());
+    report_files::begin(&args.reports, args.perfetto.as_deref());
     if args.world == SIM {
         return simulated::run(args);
     }
@@ -47,10 +48,10 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let mut seen = None;
     let show = |judged: &Judged| {
         if !args.reports.no_report {
-            reports::page(judged, &directory, &scenario, again.clone(), String::new());
+            html::page(engine(), judged, &directory, &scenario, again.clone(), String::new());
         }
         reports::show(judged, &directory, &scenario, &again, asked.json);
-        seen = Some(reports::told(judged, &directory, &scenario, asked.scenario.as_deref(), &again));
+        seen = Some(ci::told(judged, &directory, &scenario, asked.scenario.as_deref(), &again));
     };
     let judged = match real::carry_out(engine(), backend, &directory, &scenario, how, show) {
         Ok(judged) => judged,
@@ -71,9 +72,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         }
     };
     let traced = reports::trace(&judged, args.perfetto.as_deref());
-    let told = reports::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
+    let told = ci::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
     let written = reports::publish(&args.reports, &[told], asked.json);
-    Ok(outputs::exit_code(judged.results.verdict, written && traced))
+    Ok(report_files::exit_code(judged.results.verdict, written && traced))
 }
 
 /// First words of a run: everything needed to ask for the same again.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_core::seed::Seed;
+use duress_engine::{Failure, scenario};
 use duress_fault::{Schedule, Timed, Trigger};
 use duress_report::terminal;
 use duress_scenario::{Heal, Scenario, format_duration};
@@ -13,8 +14,7 @@ use serde_json::json;
 use tabled::builder::Builder;
 
 use crate::args::ScenarioArgs;
-use crate::exit::Failure;
-use crate::{options, out};
+use crate::{console, options};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -40,10 +40,10 @@ pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
     let schedule = scenario.schedule(Seed(seed));
     let rows = rows(&schedule);
     if args.asked.json {
-        out::json("schedule", Some(&scenario), as_json(&scenario, seed, &rows));
+        console::json("schedule", Some(&scenario), as_json(&scenario, seed, &rows));
         return Ok(ExitCode::SUCCESS);
     }
-    println!("{}", options::describe(&scenario));
+    println!("{}", scenario::describe(&scenario));
     if rows.is_empty() {
         println!("no faults");
     } else {
@@ -73,7 +73,7 @@ fn table(rows: &[(&Timed, Option<Duration>)]) -> String {
             timed.fault.to_string(),
         ]);
     }
-    terminal::drawn(builder, out::options())
+    terminal::drawn(builder, console::options())
 }
 
 /// When a fault begins, in words.

@@ -5,9 +5,8 @@ use std::path::Path;
 use clap::Args;
 use duress_check::{Input, Location, locate};
 use duress_core::history::{Failed, NilRead};
+use duress_engine::Failure;
 use duress_formats::{Columns, Field, Format, Keys, Options, Order};
-
-use crate::exit::Failure;
 
 // How a history is to be read.
 #[derive(Clone, Debug, Args)]

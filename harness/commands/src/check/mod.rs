@@ -13,13 +13,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_check::{Input, Model, check_detailed};
-use duress_checkers::Results;
-use duress_checkers::transactions::{Level, Levels, model_names};
+use duress_checker_api::Results;
+use duress_checker_api::isolation::{Level, Levels, model_names};
+use duress_engine::Failure;
+use duress_engine::check::check_run;
 
 use self::options::Options;
 use self::output::Output;
-use crate::exit::Failure;
-use crate::{outputs, plugs};
+use crate::frontend::engine;
+use crate::report_files;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -68,14 +70,14 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
         crate::list::models();
         return Ok(ExitCode::SUCCESS);
     }
-    outputs::begin(&output.reports, output.html.as_deref());
+    report_files::begin(&output.reports, output.html.as_deref());
     let input = match &paths[..] {
         [path] => input::find(path)?,
         _ => Input::Merged(paths.iter().map(|path| input::find(path)).collect::<Result<_, _>>()?),
     };
     let options = options.resolve()?;
     if let Some(directory) = input.run_directory().filter(|_| options.models.is_empty()) {
-        let run = check_run(&directory, &options)?;
+        let run = check_run(engine(), &directory, &options)?;
         warn_if_uncertified(options.certify, &run.judged.results);
         return Ok(output.run(&run, options.follow_scenario()));
     }
@@ -88,7 +90,7 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
 /// Warns if `--certify` had no effect. This is not an error, so that one command line can check every kind of history.
 fn warn_if_uncertified(certify: bool, results: &Results) {
     let checkers: Vec<&str> = results.reports.iter().map(|report| report.checker.as_ref()).collect();
-    if certify && !checkers.iter().copied().any(duress_checkers::certifies) {
+    if certify && !checkers.iter().copied().any(duress_catalog::certifies) {
         eprintln!("warning: --certify confirmed nothing: there is no independent verifier for {}", checkers.join(", "));
     }
 }
@@ -108,5 +110,5 @@ fn consistency_model(name: &str) -> Result<Levels, String> {
 
 /// The model of a name, or what else there is.
 fn model(name: &str) -> Result<Model, Failure> {
-    Ok(Model::among(name, plugs::judges())?)
+    Ok(Model::among(name, engine().checkers())?)
 }

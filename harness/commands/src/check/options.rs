@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::Args;
-use duress_checkers::Initial;
-use duress_checkers::transactions::{AnomalyName, KeyOrder, Levels};
+use duress_checker_api::Initial;
+use duress_checker_api::isolation::{AnomalyName, KeyOrder, Levels};
+use duress_engine::Failure;
 
-use super::input::{self, Reading};
-use super::{consistency_model, model};
-use crate::exit::Failure;
+use super::input::Reading;
+use super::{consistency_model, input, model};
 
 // Every option that can affect the results.
 #[derive(Debug, Args)]

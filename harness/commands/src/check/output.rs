@@ -5,18 +5,22 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use duress_artifacts::ci;
+use duress_artifacts::html::{render_page, stored_page};
+use duress_artifacts::messages::violation_diagram;
 use duress_check::{CheckedHistory, ModelCheck};
-use duress_checkers::Results;
-use duress_checkers::models::transactions;
+use duress_checker_api::Results;
+use duress_engine::check::CheckedRun;
+use duress_engine::{check, program};
 use duress_hunt::Case;
 use duress_report::checked::{Checked, Judgement};
 use duress_report::ci::{Promise, Told};
 use duress_report::html;
 use duress_report::text::shell_path;
 
-use super::verdict::CheckedRun;
 use crate::args::ReportArgs;
-use crate::{judge, out, outputs, program, reports, simulation};
+use crate::frontend::engine;
+use crate::{console, report_files, reports};
 
 // The options that only choose how results are reported.
 #[derive(Debug, Args)]
@@ -37,7 +41,7 @@ pub(super) struct Output {
 impl Output {
     /// Writes the page of `--html`, if one was asked for. Returns `false` if that fails.
     fn write_page(&self, page: impl FnOnce() -> String) -> bool {
-        self.html.as_ref().is_none_or(|file| outputs::succeeded(file, outputs::write(file, &page(), false)))
+        self.html.as_ref().is_none_or(|file| report_files::succeeded(file, report_files::write(file, &page(), false)))
     }
 
     /// Reports a checked history and returns the exit code.
@@ -58,10 +62,10 @@ impl Output {
         };
         let written = self.write_page(|| html::page(&checked));
         if self.json {
-            let anomalies: Vec<_> = results.reports.iter().flat_map(transactions::anomalies).collect();
-            out::json("check", None, checked.json(&anomalies));
+            let anomalies: Vec<_> = results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect();
+            console::json("check", None, checked.json(&anomalies));
         } else {
-            print!("{}", checked.text(self.explain, out::options()));
+            print!("{}", checked.text(self.explain, console::options()));
         }
         let checking: Duration = checked.judgements.iter().map(|judgement| judgement.took).sum();
         let told = Told {
@@ -74,7 +78,7 @@ impl Output {
             ..Told::default()
         };
         let written = reports::publish(&self.reports, &[told], self.json) && written;
-        outputs::exit_code(history.results.verdict, written)
+        report_files::exit_code(history.results.verdict, written)
     }
 
     /// Reports a checked run and returns the exit code.
@@ -86,29 +90,29 @@ impl Output {
         let world = if directory.is_simulated() { " --world sim" } else { "" };
         let again = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
         let page = || {
-            let diagram = directory.is_simulated().then(|| simulation::messages(judged, &Case::of(scenario)));
-            reports::render_page(judged, directory, scenario, again.clone(), diagram.unwrap_or_default())
+            let diagram = directory.is_simulated().then(|| violation_diagram(engine(), judged, &Case::of(scenario)));
+            render_page(engine(), judged, directory, scenario, again.clone(), diagram.unwrap_or_default())
         };
         let is_missing = |path: PathBuf| path.symlink_metadata().is_err();
         if as_recorded && is_missing(directory.results()) {
-            judge::store(directory, &judged.results);
+            check::store(engine(), directory, &judged.results);
         }
-        let agrees = judge::stored(directory).is_some_and(|stored| same_verdicts(&stored, &judged.results));
+        let agrees = check::stored(directory).is_some_and(|stored| same_verdicts(&stored, &judged.results));
         if as_recorded && agrees && !self.reports.no_report && is_missing(directory.report()) {
-            outputs::succeeded(&directory.report(), outputs::write(&directory.report(), &page(), false));
+            report_files::succeeded(&directory.report(), report_files::write(&directory.report(), &page(), false));
         }
         let written = self.write_page(page);
         // The stored page is of no use if it shows another verdict.
-        let stored_page = reports::stored_page(directory).filter(|_| agrees);
+        let stored_page = stored_page(directory).filter(|_| agrees);
         let page = self.html.clone().filter(|_| written).or(stored_page);
         if self.explain && !self.json {
             print!("{}", reports::explanation(judged));
         }
         reports::show_with(judged, directory, scenario, &again, self.json, page.as_deref());
         let attachments = page.iter().map(|file| file.display().to_string()).collect();
-        let told = Told { attachments, ..reports::told(judged, directory, scenario, None, &again) };
+        let told = Told { attachments, ..ci::told(judged, directory, scenario, None, &again) };
         let written = reports::publish(&self.reports, &[told], self.json) && written;
-        outputs::exit_code(judged.results.verdict, written)
+        report_files::exit_code(judged.results.verdict, written)
     }
 }
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_check::{Counterexample, MinimizeOptions, Minimized, minimize};
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
+use duress_engine::{Failure, exit};
 use duress_formats::{Format, write};
 use serde_json::json;
 
-use super::input::{self, Reading};
-use super::model;
-use crate::exit::{self, Failure};
-use crate::out;
+use super::input::Reading;
+use super::{input, model};
+use crate::console;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -48,7 +48,7 @@ pub(crate) struct ReduceArgs {
 }
 
 pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
-    out::apart(args.json, &args.output)?;
+    console::apart(args.json, &args.output)?;
     let read = input::find(&args.history)?.read(&args.reading.options())?;
     let model = args.model.as_deref().map(model).transpose()?;
     let options = MinimizeOptions { model, time: args.time, keep_values: args.keep_values };
@@ -58,7 +58,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         if let (Some(told), serde_json::Value::Object(more)) = (told.as_object_mut(), result) {
             told.extend(more);
         }
-        out::json("reduce", None, told);
+        console::json("reduce", None, told);
     };
     let Some(Counterexample { history: small, complete, tries }) = counterexample else {
         if args.json {
@@ -73,13 +73,13 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     let mut bytes = Vec::new();
     let lost = write(&small, format, &mut bytes).map_err(failed)?;
     match args.output.as_os_str() == "-" {
-        true => out::write(&bytes),
+        true => console::write(&bytes),
         false => std::fs::write(&args.output, &bytes).map_err(failed)?,
     }
     if args.json {
         told(json!({
             "file": args.output.to_string_lossy(), "format": format.name(), "kept": small.operations.len(),
-            "complete": complete, "tries": tries, "lost": out::lost(&lost),
+            "complete": complete, "tries": tries, "lost": console::lost(&lost),
         }));
         return Ok(exit::of(Verdict::Invalid));
     }

@@ -8,7 +8,7 @@ use duress_sim::Situation;
 use serde_json::json;
 use tabled::builder::Builder;
 
-use crate::out;
+use crate::console;
 
 /// So many of what was never tested are named.
 const NAMED: usize = 5;
@@ -50,7 +50,8 @@ pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
     if counts.is_empty() {
         return "\nNothing was done to the cluster: there is no coverage.\n".into();
     }
-    let table = |matrix: Vec<Vec<String>>| format!("\n{}\n", terminal::drawn(Builder::from(matrix), out::options()));
+    let table =
+        |matrix: Vec<Vec<String>>| format!("\n{}\n", terminal::drawn(Builder::from(matrix), console::options()));
     let mut text: String = matrices(counts).into_iter().map(table).collect();
     let never: Vec<&Situation> = counts.iter().filter(|(_, count)| **count == 0).map(|(one, _)| one).collect();
     if !never.is_empty() {

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use duress_artifacts::html_finding;
-use duress_checkers::{Class, Report, Results, Run, Table, Verdict};
+use duress_artifacts::ci::{from_here, line_of};
+use duress_artifacts::html;
+use duress_artifacts::html::html_finding;
+use duress_checker_api::{Class, Report, Results, Run, Table, Verdict};
 use duress_engine::hunt::{Finding, HuntReport};
 use duress_engine::scenario::describe;
 use duress_engine::{RunDir, program};
@@ -15,7 +17,6 @@ use duress_scenario::Scenario;
 
 use super::coverage::matrices;
 use crate::frontend::engine;
-use crate::reports;
 
 /// What came of a hunt.
 pub(super) struct Outcome<'a> {
@@ -58,7 +59,7 @@ impl Outcome<'_> {
             scenario: scenario.to_yaml(),
             ..Page::default()
         };
-        reports::keep(&page, directory);
+        html::keep(engine(), &page, directory);
     }
 
     fn again(&self, file: &Path) -> String {
@@ -100,8 +101,8 @@ impl Outcome<'_> {
             kept.iter().flat_map(|one| one.path.iter().chain(&one.history_path)).map(|path| path.display().to_string());
         Told {
             name: scenario.name.clone(),
-            line: reports::line_of(file),
-            file: reports::from_here(file),
+            line: line_of(file),
+            file: from_here(file),
             seed: scenario.seed,
             words: promises[0].summary.clone(),
             promises,

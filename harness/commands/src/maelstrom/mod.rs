@@ -7,11 +7,12 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Args, Subcommand};
-
-use crate::exit::Failure;
-use crate::{options, outputs, plugs, run};
 use args::TestArgs;
+use clap::{Args, Subcommand};
+use duress_engine::Failure;
+
+use crate::frontend::engine;
+use crate::{options, report_files, run};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -36,8 +37,8 @@ enum Maelstrom {
 
 pub(crate) fn maelstrom(args: &MaelstromArgs) -> Result<ExitCode, Failure> {
     let Maelstrom::Test(args) = &args.command;
-    outputs::begin(&args.reports, None);
-    if plugs::kit("maelstrom").is_none() {
+    report_files::begin(&args.reports, None);
+    if engine().target("maelstrom").is_none() {
         return Err(Failure::Usage("this program was built without the maelstrom target".into()));
     }
     let (run, notes) = translate::translate(args)?;

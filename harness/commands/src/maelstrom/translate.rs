@@ -4,15 +4,15 @@ use std::fmt::Display;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use duress_checkers::maelstrom::has_final_reads;
-use duress_checkers::transactions::{Level, Levels};
+use duress_checker_api::isolation::{Level, Levels};
+use duress_engine::{Failure, files};
 use duress_fault::{Grudge, Kind, On};
+use duress_health::maelstrom::has_final_reads;
 use serde_json::json;
 
 use super::args::{JepsenArgs, TestArgs};
 use crate::args::{RunArgs, ScenarioArgs};
-use crate::exit::Failure;
-use crate::{backends, options};
+use crate::frontend::engine;
 
 /// The shapes of Jepsen's partition nemesis. All of them separate nodes, and none affects clients or services.
 const GRUDGES: [Grudge; 4] = [Grudge::IsolateOne, Grudge::Halves, Grudge::MajorityMinority, Grudge::MajoritiesRing];
@@ -51,7 +51,7 @@ pub(super) fn translate(args: &TestArgs) -> Result<(RunArgs, Vec<String>), Failu
             json: args.json,
         },
         time: Some(format!("{}s", args.time_limit)),
-        world: backends::default().into(),
+        world: engine().default_backend().into(),
         stop_on_violation: false,
         pcap: args.pcap,
         perfetto: None,
@@ -111,7 +111,7 @@ impl Translation<'_> {
         let mut names: Vec<String> = Vec::new();
         if let Some(file) = nodes_file {
             let refuse = |problem| Failure::Usage(format!("--nodes-file {}: {problem}", file.display()));
-            let text = String::from_utf8(options::read(file)?).map_err(|_| refuse("the file is not UTF-8 text"))?;
+            let text = String::from_utf8(files::read(file)?).map_err(|_| refuse("the file is not UTF-8 text"))?;
             let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
             names.extend(lines.filter(|line| !line.is_empty()).map(String::from));
             if names.is_empty() {

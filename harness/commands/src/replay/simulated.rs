@@ -2,15 +2,15 @@
 
 use std::process::ExitCode;
 
-use duress_engine::replay::{self, ReplayOptions, Search, Source};
+use duress_engine::replay::{ReplayOptions, Search, Source};
 use duress_engine::scenario::duration;
-use duress_engine::{Failure, exit};
+use duress_engine::{Failure, exit, replay};
 use duress_hunt::{Repro, Step, trace};
 use serde_json::{Value, json};
 
 use super::ReplayArgs;
+use crate::console;
 use crate::frontend::engine;
-use crate::out;
 
 /// The most steps that the sequence chart of `--trace` shows.
 const MAX_CHARTED: usize = 2_000;
@@ -38,7 +38,7 @@ pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result
             "still_occurs": report.still_occurs,
             "search": report.search.as_ref().map(search_json),
         });
-        out::json("replay", Some(&repro.case.scenario), result);
+        console::json("replay", Some(&repro.case.scenario), result);
     } else {
         println!("{report}");
     }

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use duress_artifacts::violation_diagram;
+use duress_artifacts::messages::violation_diagram;
+use duress_artifacts::{ci, html};
 use duress_engine::scenario::describe;
 use duress_engine::simulation::{keep, simulator};
 use duress_engine::{Failure, RunDir, assemble, check, signals};
@@ -13,7 +14,7 @@ use duress_sim::Ended;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
-use crate::{options, outputs, reports};
+use crate::{options, report_files, reports};
 
 /// Carries it out.
 pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
@@ -51,7 +52,14 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let judged = check::judge(engine(), &directory, &scenario)?;
     let again = options::again(&scenario, args);
     if !args.reports.no_report {
-        reports::page(&judged, &directory, &scenario, again.clone(), violation_diagram(engine(), &judged, &case));
+        html::page(
+            engine(),
+            &judged,
+            &directory,
+            &scenario,
+            again.clone(),
+            violation_diagram(engine(), &judged, &case),
+        );
     }
     let traced = reports::trace(&judged, args.perfetto.as_deref());
     reports::show(&judged, &directory, &scenario, &again, asked.json);
@@ -62,9 +70,9 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     match &run.ended {
         Ended::Panicked { node: None, said } => Err(Failure::Infrastructure(format!("the simulator panicked: {said}"))),
         _ => {
-            let told = reports::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
+            let told = ci::told(&judged, &directory, &scenario, asked.scenario.as_deref(), &again);
             let written = reports::publish(&args.reports, &[told], asked.json);
-            Ok(outputs::exit_code(judged.results.verdict, written && traced))
+            Ok(report_files::exit_code(judged.results.verdict, written && traced))
         }
     }
 }

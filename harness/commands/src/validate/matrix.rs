@@ -1,69 +1,21 @@
-//! Every setting of some options: which are safe, which are not, and what each costs.
+//! `duress validate --matrix`: prints the verdict and the cost of every combination of some options.
 
 use std::fmt::Write;
 use std::process::ExitCode;
 
-use duress_hunt::Case;
-use duress_report::html::{Escaped, Listed, Page};
+use duress_artifacts::html::html_finding;
+use duress_engine::{Failure, files, scenario};
+use duress_report::html::{Listed, Page, escape};
 use duress_scenario::Scenario;
+use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
+use duress_validate::{Came, Trial, Trials};
 use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
-use super::figures::Figures;
-use super::{Came, Trial, Trials, ValidateArgs, finish};
-use crate::args::ScenarioArgs;
-use crate::exit::Failure;
-use crate::options;
-use crate::simulated::{simulator, write};
-
-/// No more settings are tried.
-const MOST: usize = 400;
-
-/// An option and its values, in order.
-struct Axis {
-    name: String,
-    values: Vec<String>,
-}
-
-impl Axis {
-    /// `read_quorum=1..3`, `failover=timeout|vote`.
-    fn parse(text: &str) -> Option<Axis> {
-        let (name, values) = text.split_once('=')?;
-        let range = values.split_once("..").map(|(from, to)| (from.parse::<i64>(), to.parse::<i64>()));
-        let values = match range {
-            Some((Ok(from), Ok(to))) if from <= to && to - from < MOST as i64 => {
-                (from..=to).map(|n| n.to_string()).collect()
-            }
-            Some(_) => return None,
-            None => values.split('|').map(str::to_owned).collect(),
-        };
-        Some(Axis { name: name.trim_start_matches("target.").to_owned(), values })
-    }
-}
-
-/// One setting, and what came of it.
-struct Cell {
-    settings: Vec<String>,
-    /// Why there is no such configuration, or what came of it.
-    came: Result<(Trial, Figures), String>,
-}
-
-impl Cell {
-    fn word(&self) -> &'static str {
-        self.came.as_ref().map_or("-", |(trial, _)| trial.came().word())
-    }
-
-    fn words(&self) -> String {
-        match &self.came {
-            Err(why) => why.clone(),
-            Ok((trial, _)) => match trial.kept.first() {
-                Some(found) => found.shrunk.violation.summary.clone(),
-                None => duress_hunt::statistics::in_words(0, trial.hunted.clean()),
-            },
-        }
-    }
-}
+use super::ValidateArgs;
+use super::output::{finish, trial_json};
+use crate::frontend::engine;
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -71,46 +23,19 @@ pub(super) fn matrix(
     axes: &[String],
     trials: &Trials,
 ) -> Result<ExitCode, Failure> {
-    let wrong = |text: &String| {
-        Failure::Usage(format!("--matrix {text}: say OPTION=FROM..TO or OPTION=ONE|OTHER, such as read_quorum=1..3"))
-    };
-    let axes = axes.iter().map(|text| Axis::parse(text).ok_or_else(|| wrong(text))).collect::<Result<Vec<_>, _>>()?;
-    let count = axes.iter().map(|axis| axis.values.len()).product::<usize>();
-    if count > MOST {
-        return Err(Failure::Usage(format!("--matrix has {count} settings; at most {MOST} are tried")));
-    }
+    let axes = parse(axes)?;
+    let count = cell_count(&axes);
     if !args.asked.json {
         println!(
             "{}\n{count} settings, {:.0} s for each at most\n",
-            options::describe(scenario),
+            scenario::describe(scenario),
             trials.time.as_secs_f64()
         );
     }
-    let mut cells = Vec::new();
-    for number in 0..count {
-        let mut rest = number;
-        let mut settings: Vec<String> = Vec::new();
-        for axis in axes.iter().rev() {
-            settings.insert(0, axis.values[rest % axis.values.len()].clone());
-            rest /= axis.values.len();
-        }
-        let chosen = axes.iter().zip(&settings).map(|(axis, value)| format!("target.{}={value}", axis.name));
-        let set = args.asked.set.iter().cloned().chain(chosen).collect();
-        let asked = ScenarioArgs { set, seed: scenario.seed, ..args.asked.clone() };
-        let came = match options::scenario(&asked, None) {
-            Err(Failure::Usage(why)) => Err(why.lines().next().unwrap_or_default().to_owned()),
-            Err(other) => return Err(other),
-            Ok(scenario) => {
-                // One run with every fault of the scenario says what a setting costs.
-                let costs = Figures::of(&simulator().simulate(&Case::of(&scenario)));
-                Ok((trials.try_out(&scenario, &settings.join("-"), false)?, costs))
-            }
-        };
-        cells.push(Cell { settings, came });
-    }
+    let cells = explore(&axes, &|set| args.variant(scenario.seed, set), trials)?;
     let text = table(&axes, &cells);
     let drawn = svg(&axes, &cells);
-    write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
+    files::write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
     let count = |word| cells.iter().filter(|cell| cell.word() == word).count();
     let words = format!(
         "{} safe, {} unsafe, {} unavailable, {} unknown, {} not possible",
@@ -133,7 +58,7 @@ pub(super) fn matrix(
     let came = if known.clone().any(|(trial, _)| trial.came() == Came::Unknown) { Came::Unknown } else { Came::Safe };
     let listed = |cell: &Cell| Listed {
         name: named(&axes, cell),
-        verdict: cell.came.as_ref().map_or(duress_checkers::Verdict::Unknown, |(trial, _)| trial.came().verdict()),
+        verdict: cell.came.as_ref().map_or(duress_checker_api::Verdict::Unknown, |(trial, _)| trial.came().verdict()),
         outcome: cell.word().into(),
         words: cell.words(),
         seconds: cell.came.as_ref().map_or(0.0, |(trial, _)| trial.hunted.elapsed.as_secs_f64()),
@@ -143,9 +68,11 @@ pub(super) fn matrix(
         name: &scenario.name,
         verdict: words.clone(),
         outcome: Some(came.verdict()),
-        subject: options::describe(scenario),
+        subject: scenario::describe(scenario),
         listed: cells.iter().map(listed).collect(),
-        findings: known.flat_map(|(trial, _)| trial.kept.iter().map(|one| one.finding(trial.hunted.runs))).collect(),
+        findings: known
+            .flat_map(|(trial, _)| trial.kept.iter().map(|one| html_finding(engine(), one, trial.hunted.runs)))
+            .collect(),
         scenario: scenario.to_yaml(),
         ..Page::default()
     };
@@ -162,9 +89,9 @@ fn named(axes: &[Axis], cell: &Cell) -> String {
 fn broken(trial: &Trial) -> String {
     let mut text = String::new();
     for one in &trial.kept {
-        let _ = writeln!(text, "  {}: {}", one.property, one.shrunk.violation.summary);
+        let _ = writeln!(text, "  {}: {}", one.property, one.summary());
         one.story().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
-        let _ = writeln!(text, "    again: {}", one.replay());
+        let _ = writeln!(text, "    again: {}", one.replay(engine()));
     }
     text
 }
@@ -175,7 +102,7 @@ fn json_of(axes: &[Axis], cell: &Cell) -> Value {
     let costs = cell.came.as_ref().ok().map(
         |(_, costs)| json!({ "read_ms": costs.read_ms, "change_ms": costs.change_ms, "longest_outage_ms": costs.outage_ms }),
     );
-    let trial = cell.came.as_ref().ok().map(|(trial, _)| trial.json());
+    let trial = cell.came.as_ref().ok().map(|(trial, _)| trial_json(trial));
     json!({ "settings": settings, "came": cell.word(), "words": cell.words(), "costs": costs, "trial": trial })
 }
 
@@ -211,7 +138,7 @@ fn svg(axes: &[Axis], cells: &[Cell]) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" font-family=\"system-ui, sans-serif\" font-size=\"13\">\n"
     );
     let mut word = |x: usize, y: usize, fill: &str, words: &str| {
-        let _ = writeln!(text, "<text x=\"{x}\" y=\"{y}\" fill=\"{fill}\">{}</text>", Escaped(words));
+        let _ = writeln!(text, "<text x=\"{x}\" y=\"{y}\" fill=\"{fill}\">{}</text>", escape(words));
     };
     if let Some(axis) = axes.last() {
         for (column, value) in axis.values.iter().enumerate() {
@@ -241,17 +168,4 @@ fn svg(axes: &[Axis], cells: &[Cell]) -> String {
         let _ = writeln!(rects, "<text x=\"{}\" y=\"{}\" fill=\"#fff\">{}</text>", x + 8, y + 20, cell.word());
     }
     text + &rects + "</svg>\n"
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn axes_are_ranges_or_lists() {
-        let values = |text| Axis::parse(text).map(|axis| (axis.name, axis.values.join(" ")));
-        assert_eq!(values("read_quorum=1..3"), Some(("read_quorum".into(), "1 2 3".into())));
-        assert_eq!(values("target.failover=vote|timeout"), Some(("failover".into(), "vote timeout".into())));
-        assert_eq!((values("nodes"), values("nodes=3..1"), values("nodes=1..x")), (None, None, None));
-    }
 }

@@ -1,0 +1,182 @@
+//! What hosts sent each other in a run of real processes, from its capture: the frames that `--pcap` wrote down when
+//! they were sent, with what became of them.
+//!
+//! The format is pcapng (draft-ietf-opsawg-pcapng), as our fabric writes it. A file that is cut short or was edited
+//! gives what is understood of it.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+
+use duress_core::history::{Host, Time};
+use duress_local::PROBE_PORT;
+use duress_report::diagram::Diagram;
+use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
+use pcap_file::pcapng::blocks::interface_description::{InterfaceDescriptionBlock, InterfaceDescriptionOption};
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
+use pcap_file::pcapng::{Block, PcapNgReader};
+
+/// The size of the read buffer. A larger block ends the reading; the fabric truncates frames to far less.
+const BUFFER_BYTES: usize = 1 << 18;
+
+/// Draws what happened in this time; `started` is when the run began, in ns since 1970.
+pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mut Diagram) -> std::io::Result<()> {
+    let Ok(mut reader) = PcapNgReader::with_capacity(File::open(file)?, BUFFER_BYTES) else { return Ok(()) };
+    let mut hosts: Vec<Host> = Vec::new();
+    let mut addresses: BTreeMap<[u8; 4], Host> = BTreeMap::new();
+    while let Some(Ok((block, _))) = reader.next_block() {
+        match block {
+            Block::InterfaceDescription(block) => hosts.push(name(&block).unwrap_or_default()),
+            Block::EnhancedPacket(block) => {
+                let Some(frame) = Frame::of(&block) else { continue };
+                let Some(host) = hosts.get(frame.port as usize) else { continue };
+                addresses.insert(frame.from, host.clone());
+                let at = Time(frame.at.saturating_sub(started));
+                if at > to {
+                    break;
+                }
+                if at < from || frame.text.is_empty() {
+                    continue;
+                }
+                let [source, target] = [frame.from, frame.to].map(|address| addresses.get(&address));
+                if let (Some(source), Some(target)) = (source, target) {
+                    let (source, target) = (source.clone(), target.clone());
+                    diagram.sent(at, &source, &target, &frame.text);
+                    if !frame.lost {
+                        diagram.received(at, &source, &target, &frame.text);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The name of an interface, which is its host's.
+fn name(block: &InterfaceDescriptionBlock<'_>) -> Option<Host> {
+    block.options.iter().find_map(|option| match option {
+        InterfaceDescriptionOption::IfName(name) => Some(Host::new(name)),
+        _ => None,
+    })
+}
+
+/// A frame as its host sent it.
+struct Frame {
+    port: u32,
+    /// In ns since 1970.
+    at: u64,
+    lost: bool,
+    from: [u8; 4],
+    to: [u8; 4],
+    /// What it carries; empty if that says nothing.
+    text: String,
+}
+
+impl Frame {
+    fn of(block: &EnhancedPacketBlock<'_>) -> Option<Frame> {
+        let EnhancedPacketBlock { data, options, .. } = block;
+        let at = u64::try_from(block.timestamp.as_nanos()).ok()?;
+        // Inbound at the fabric is what the host sent; the rest is forged.
+        if !options.iter().any(|option| matches!(option, EnhancedPacketOption::Flags(flags) if flags & 3 == 1)) {
+            return None;
+        }
+        let lost = options.iter().any(|option| match option {
+            EnhancedPacketOption::Common(CommonOption::Comment(comment)) => comment.starts_with("dropped"),
+            _ => false,
+        });
+        // Ethernet, then IPv4.
+        let packet = data.get(14..).filter(|_| data[12..14] == [8, 0])?;
+        let head = usize::from(packet.first()? & 15) * 4;
+        let whole = usize::from(u16::from_be_bytes(packet.get(2..4)?.try_into().ok()?));
+        let inner = packet.get(head..)?;
+        let port = |at: usize| Some(u16::from_be_bytes(inner.get(at..at + 2)?.try_into().ok()?));
+        let (kind, skipped) = match packet.get(9)? {
+            6 => ("TCP", usize::from(inner.get(12)? >> 4) * 4),
+            // Those by which the harness looks whether links are whole say nothing of the target.
+            17 if port(2)? != PROBE_PORT => ("UDP", 8),
+            _ => return None,
+        };
+        let bytes = whole.saturating_sub(head + skipped);
+        let text = match bytes {
+            0 => String::new(),
+            _ => words(inner.get(skipped..).unwrap_or_default()).unwrap_or_else(|| format!("{kind}, {bytes} bytes")),
+        };
+        let address = |at: usize| packet.get(at..at + 4)?.try_into().ok();
+        Some(Frame { port: block.interface_id, at, lost, from: address(12)?, to: address(16)?, text })
+    }
+}
+
+/// The first words of what is text, as HTTP is.
+fn words(payload: &[u8]) -> Option<String> {
+    let line = payload.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
+    let text = std::str::from_utf8(line.get(..line.len().min(40))?).ok()?;
+    (text.len() > 3 && !text.contains(char::is_control)).then(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A block with its lengths.
+    fn block(kind: u32, inside: &[u8]) -> Vec<u8> {
+        let length = (inside.len() as u32 + 12).to_le_bytes();
+        [&kind.to_le_bytes()[..], &length, inside, &length].concat()
+    }
+
+    fn interface(name: &str) -> Vec<u8> {
+        let mut inside = vec![1, 0, 0, 0, 0, 0, 0, 0, 2, 0, name.len() as u8, 0];
+        inside.extend(name.as_bytes());
+        inside.resize(inside.len().next_multiple_of(4), 0);
+        // Timestamps are in nanoseconds (`if_tsresol` = 9), and the options end.
+        inside.extend([9, 0, 1, 0, 9, 0, 0, 0, 0, 0, 0, 0]);
+        block(1, &inside)
+    }
+
+    fn frame(port: u32, at: u64, lost: bool, from: u8, to: u8, payload: &[u8]) -> Vec<u8> {
+        let mut data = vec![0; 12];
+        data.extend([8, 0, 0x45, 0]);
+        data.extend((40 + payload.len() as u16).to_be_bytes());
+        data.extend([0, 0, 0, 0, 64, 6, 0, 0, 10, 0, 0, from, 10, 0, 0, to]);
+        data.extend([0; 12]);
+        data.extend([0x50, 0, 0, 0, 0, 0, 0, 0]);
+        data.extend(payload);
+        let numbers = [port, (at >> 32) as u32, at as u32, data.len() as u32, data.len() as u32];
+        let mut inside: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+        inside.extend(data);
+        inside.resize(inside.len().next_multiple_of(4), 0);
+        inside.extend([2, 0, 4, 0, 1, 0, 0, 0]);
+        if lost {
+            inside.extend(b"\x01\0\x08\0dropped:");
+        }
+        inside.extend([0; 4]);
+        block(6, &inside)
+    }
+
+    #[test]
+    fn frames_become_arrows_and_rubbish_ends_the_reading() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("capture.pcapng");
+        let answer = frame(1, 1_100, true, 2, 1, b"HTTP/1.1 200 OK\r\n");
+        let lost = |svg: &str| svg.matches('\u{2717}').count();
+        let whole = [
+            // The section header: little-endian, version 1.0, unknown length.
+            block(0x0a0d_0d0a, &[[0x4d, 0x3c, 0x2b, 0x1a, 1, 0, 0, 0], [0xff; 8]].concat()),
+            interface("n1"),
+            interface("n2"),
+            // Who is who is known once both have sent something.
+            frame(1, 1_001, false, 2, 1, b""),
+            frame(0, 1_002, false, 1, 2, b"GET /kv/x HTTP/1.1\r\n"),
+            answer.clone(),
+        ]
+        .concat();
+        for cut in [0, 1, 7, answer.len() - 1] {
+            std::fs::write(&file, &whole[..whole.len() - cut]).unwrap();
+            let mut diagram = Diagram::new(vec!["n1".into(), "n2".into()]);
+            draw(&file, 1_000, Time(0), Time(1_000), &mut diagram).unwrap();
+            let svg = diagram.svg(Time(0), Time(1_000), true);
+            assert!(svg.contains("GET /kv/x") && svg.contains("HTTP/1.1 200 OK") == (cut == 0), "{cut}: {svg}");
+            assert_eq!(lost(&svg), usize::from(cut == 0), "{svg}");
+        }
+    }
+}

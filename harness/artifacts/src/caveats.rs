@@ -1,0 +1,97 @@
+//! Caveats on a verdict: faults beyond the target's assumptions, and the limits of a single run.
+
+use std::time::Duration;
+
+use duress_checker_api::{FaultSpan, Verdict};
+use duress_core::history::Time;
+use duress_core::plugin::{Facts, Usual, Value};
+use duress_engine::{Judged, RunDir, program};
+use duress_fault::Kind;
+use duress_health::stats;
+use duress_report::text::shell_path;
+use duress_scenario::{Faults, Scenario};
+
+/// An outage is told from this length on.
+const LONG: Duration = Duration::from_secs(1);
+
+/// What has to be known beside the verdict. Why a run in which nothing went wrong proves little, and what proves more, if
+/// that is so by the rules of the target's configuration; or what a target that relies on time never promised.
+pub fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Option<String> {
+    let facts = scenario.target.facts();
+    if judged.results.verdict == Verdict::Invalid && facts.synchronous {
+        if scenario.faults != Faults::None {
+            return Some(format!(
+                "It assumes that {}. What faults beyond that do to it is their price.",
+                facts.assumes
+            ));
+        }
+        if !directory.is_simulated() && facts.caveat().is_none() {
+            let assumes = &facts.assumes;
+            return Some(format!(
+                "It assumes that {assumes}. A busy machine can break that; the simulator (--world sim) doesn't."
+            ));
+        }
+    }
+    if let Some(price) = price_of_lies(scenario, &[]).filter(|_| judged.results.verdict == Verdict::Invalid) {
+        return Some(price);
+    }
+    let caveat = facts.caveat().filter(|_| judged.results.verdict == Verdict::Valid);
+    let name = program::name();
+    let proves_little = caveat.map(|caveat| {
+        format!(
+            "One run proves little here: {caveat}. `{name} hunt {}` tries thousands, and `{name} model {}` every state of a tiny cluster.",
+            shell_path(&directory.scenario()),
+            asked_of_model(scenario)
+        )
+    });
+    proves_little.or_else(|| price_of_waiting(judged, facts))
+}
+
+/// The target, and what was chosen about it, as the model checker is asked for them.
+fn asked_of_model(scenario: &Scenario) -> String {
+    let chosen = scenario.target.options().iter().filter_map(|(option, value)| match (value, option.usual) {
+        (Value::Name(name), Usual::Name(usual)) if *name != usual => {
+            Some(format!(" --set target.{}={name}", option.name))
+        }
+        _ => None,
+    });
+    std::iter::once(scenario.target.kind().to_owned()).chain(chosen).collect()
+}
+
+/// Who waits for everybody is no worse than its word when nobody is served meanwhile: what it assumes, and what wasn't so.
+fn price_of_waiting(judged: &Judged, facts: &Facts) -> Option<String> {
+    if facts.quorum.is_some() || facts.assumes.is_empty() {
+        return None;
+    }
+    let run = judged.run()?;
+    let (from, length) = stats::outage(&run);
+    let until = Time(from.0 + length.as_nanos() as u64);
+    let holds =
+        |fault: &&FaultSpan| fault.start.is_some_and(|start| start < until) && fault.end.is_none_or(|end| end > from);
+    let fault = run.faults.iter().find(holds).filter(|_| length >= LONG)?;
+    Some(format!(
+        "Nobody was served for {:.1} s from {from}, with a fault in force: {}. It assumes that {}.",
+        length.as_secs_f64(),
+        fault.what,
+        facts.assumes
+    ))
+}
+
+/// What faults beyond the target's assumptions do to it, if nodes or disks lie to it.
+pub fn price_of_lies(scenario: &Scenario, also: &[Kind]) -> Option<String> {
+    let mut kinds = also.to_vec();
+    match &scenario.faults {
+        Faults::None => {}
+        Faults::Planned(plan) => kinds.extend(&plan.kinds),
+        Faults::Scripted(faults) => kinds.extend(faults.iter().map(|timed| timed.fault.kind())),
+    }
+    if kinds.contains(&Kind::Byzantine) {
+        let stands = match scenario.target.facts().liars {
+            0 => "It assumes that no node lies".to_owned(),
+            liars => format!("It is made for {liars} of its nodes, at most, that may lie"),
+        };
+        return Some(format!("{stands}. What lies beyond that do to it is their price."));
+    }
+    let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
+    Some(format!("It assumes that what was synced stays as it is. What {} does to it is its price.", disks.name()))
+}

@@ -1,0 +1,94 @@
+//! Selects the operations, faults and leader changes that explain a violation.
+
+use duress_checker_api::{Report, Run, Verdict};
+use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
+use duress_engine::Judged;
+
+/// The smallest story of a run in which a promise was broken.
+pub fn story(judged: &Judged) -> Vec<String> {
+    // To have the run again means to pair all its events again.
+    let run = if judged.results.verdict == Verdict::Invalid { judged.run() } else { None };
+    run.map(|run| story_of(&run, &judged.results.reports)).unwrap_or_default()
+}
+
+/// What shows that something is wrong: the first report that names operations.
+fn shown(reports: &[Report]) -> Option<&Report> {
+    let invalid = || reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    invalid().find(|report| !report.core.is_empty()).or_else(|| invalid().next())
+}
+
+/// From when to when it went wrong: that of the operations that show it, or all.
+pub(crate) fn window(run: &Run<'_>, reports: &[Report]) -> (Time, Time) {
+    let core = shown(reports).map_or(&[][..], |report| &report.core);
+    let operations: Vec<_> = core.iter().filter_map(|at| run.operations.get(*at)).collect();
+    let from = operations.iter().map(|operation| operation.began()).min();
+    let to = operations.iter().map(|operation| operation.ended().unwrap_or(run.end)).max();
+    // What led to it began a little earlier.
+    from.zip(to)
+        .map_or((Time(0), run.end), |(from, to)| (Time(from.0.saturating_sub(300_000_000)), Time(to.0 + 50_000_000)))
+}
+
+/// So many points are told of what a judge says in words only.
+const TOLD: usize = 12;
+
+/// The smallest story: the operations that show what is wrong, the faults in force then, and who led.
+pub fn story_of(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
+    let Some(report) = shown(reports) else { return Vec::new() };
+    let spans: Vec<_> = report.core.iter().filter_map(|at| run.spans.get(*at)).collect();
+    let (Some(first), Some(last)) = (
+        spans.iter().map(|span| span.invoked).min(),
+        spans.iter().map(|span| span.completed.unwrap_or(span.invoked)).max(),
+    ) else {
+        return report.explanation.iter().take(TOLD).map(|line| line.trim().to_owned()).collect();
+    };
+    let mut places: Vec<usize> = spans.iter().flat_map(|span| [Some(span.invoked), span.completed]).flatten().collect();
+    // What was asked before the work began is not told.
+    places.extend(run.phases.iter().filter(|(phase, ..)| *phase == Phase::Main).map(|(.., at)| *at));
+    places.extend(faults(&run.events[..=last], first));
+    places.extend(leaders(&run.events[..=last], first));
+    places.sort_unstable();
+    places.dedup();
+    let events: Vec<Event> = places.into_iter().map(|at| run.events[at].clone()).collect();
+    duress_hunt::counterexample::story(&events, &[])
+}
+
+/// Where faults begin and end that were in force at `first` or later.
+fn faults(events: &[Event], first: usize) -> Vec<usize> {
+    let mut open = std::collections::BTreeMap::new();
+    let mut places = Vec::new();
+    for (at, event) in events.iter().enumerate() {
+        let EventKind::Fault(fault) = &event.kind else { continue };
+        if fault.stage == Stage::Start {
+            open.insert(fault.fault, at);
+        } else if at >= first {
+            places.extend(open.remove(&fault.fault).into_iter().chain([at]));
+        } else {
+            open.remove(&fault.fault);
+        }
+    }
+    places.extend(open.into_values());
+    places
+}
+
+/// Where nodes begin or cease to lead: all from `first` on, and for each the last before.
+fn leaders(events: &[Event], first: usize) -> Vec<usize> {
+    let mut known: std::collections::BTreeMap<&Host, (bool, Option<u64>, usize)> = Default::default();
+    let mut places = Vec::new();
+    for (at, event) in events.iter().enumerate() {
+        let EventKind::Observation(report) = &event.kind else { continue };
+        let before = known.get(&report.node);
+        let changed =
+            before.is_none_or(|(leads, term, _)| *leads != report.leads || (report.leads && *term != report.term));
+        if report.role.is_none() || !changed {
+            continue;
+        }
+        if at >= first && (report.leads || before.is_some_and(|(leads, ..)| *leads)) {
+            places.push(at);
+        }
+        if at < first || report.leads || before.is_some() {
+            known.insert(&report.node, (report.leads, report.term, at));
+        }
+    }
+    places.extend(known.values().filter(|(leads, _, at)| *leads && *at < first).map(|(.., at)| *at));
+    places
+}

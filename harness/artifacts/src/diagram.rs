@@ -1,0 +1,143 @@
+//! Draws the message sequence diagram of a stored run or a repro.
+
+use std::path::Path;
+use std::time::Duration;
+
+use duress_core::history::{Event, EventKind, Time};
+use duress_engine::simulation::{simulator, trace};
+use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, replay, scenario};
+use duress_hunt::{BUDGET, Case, Repro};
+use duress_report::diagram::Diagram;
+use duress_sim::SimRun;
+
+use crate::messages::{around, draw, finished};
+use crate::{counterexample, messages};
+
+/// Draws the run directory, hunt directory or repro file at `path`. `from` and `to` default to the time around the
+/// violation.
+pub fn render(engine: &Engine, path: &Path, from: Option<Duration>, to: Option<Duration>) -> Result<Drawing, Failure> {
+    let chosen = |found: (Time, Time)| (from.map_or(found.0, Time::from), to.map_or(found.1, Time::from));
+    match Ran::find(engine, path)? {
+        Ran::Real(directory) => captured(engine, &directory, chosen),
+        Ran::Simulated(directory) => simulated(engine, &directory, chosen),
+        Ran::Finding(repro) => finding(engine, &repro, chosen),
+    }
+}
+
+/// An SVG and the time that it covers.
+pub struct Drawing {
+    /// The start of the drawn interval.
+    pub from: Time,
+    /// The end of the drawn interval.
+    pub to: Time,
+    /// The SVG document. Empty if no message was sent in the interval.
+    pub svg: String,
+    /// Whether a second simulation reproduced the stored run. `None` for real processes.
+    pub same_run: Option<bool>,
+}
+
+/// What was run.
+enum Ran {
+    Finding(Box<Repro>),
+    Simulated(RunDir),
+    Real(RunDir),
+}
+
+impl Ran {
+    fn find(engine: &Engine, path: &Path) -> Result<Ran, Failure> {
+        if path.join("hunt.json").is_file() {
+            return Ran::finding(engine, &replay::finding_in(path)?);
+        }
+        if path.is_file() {
+            return Ran::finding(engine, path);
+        }
+        match check::find_run(path)? {
+            Some(directory) if directory.is_simulated() => Ok(Ran::Simulated(directory)),
+            Some(directory) => Ok(Ran::Real(directory)),
+            None => Err(Failure::Usage(format!("{} is neither a finding nor a run", path.display()))),
+        }
+    }
+
+    fn finding(engine: &Engine, file: &Path) -> Result<Ran, Failure> {
+        let repro = Repro::parse(&files::read(file)?, &file.display().to_string(), &engine.definitions());
+        Ok(Ran::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
+    }
+}
+
+/// Draws a repro. It stores no history, so if its trace differs, the new run is drawn and labelled as different.
+fn finding(engine: &Engine, repro: &Repro, chosen: impl Fn((Time, Time)) -> (Time, Time)) -> Result<Drawing, Failure> {
+    assemble::can_be_simulated(engine, &repro.case.scenario)?;
+    let run = simulator(engine).simulate(&repro.case);
+    let (from, to) = chosen(moments(engine, &repro.case, &run));
+    let (mut diagram, _) = messages::simulate(engine, &repro.case, from, to);
+    let mismatch = trace::repro_mismatch(repro, &run);
+    if let Some(mismatch) = &mismatch {
+        engine.warn(&format!("warning: {mismatch}. The diagram shows the new run."));
+        diagram.note(to, "THIS RUN DIFFERS from the stored finding");
+    }
+    let svg = finished(diagram, &run.events, from, to, true);
+    Ok(Drawing { from, to, svg, same_run: Some(mismatch.is_none()) })
+}
+
+/// Draws a stored simulation: with messages if it can be repeated, and otherwise from its history alone.
+fn simulated(
+    engine: &Engine,
+    directory: &RunDir,
+    chosen: impl Fn((Time, Time)) -> (Time, Time),
+) -> Result<Drawing, Failure> {
+    let scenario = scenario::stored(engine, directory)?;
+    if let Some((case, run)) = trace::repeat(engine, directory, &scenario, &check::history(directory)?.events) {
+        let (from, to) = chosen(moments(engine, &case, &run));
+        return Ok(Drawing { from, to, svg: draw(engine, &case, from, to, true), same_run: Some(true) });
+    }
+    engine.warn(&format!(
+        "warning: {}. The diagram shows the stored operations and faults, without messages.",
+        trace::mismatch(directory)
+    ));
+    let judged = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
+    let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let (from, to) = chosen(counterexample::window(&run, &judged.results.reports));
+    let mut diagram = messages::operations(scenario.host_names(), run.events);
+    diagram.note(to, "Stored history only: no messages are shown");
+    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: Some(false) })
+}
+
+/// What real processes sent each other, as far as it was captured.
+fn captured(
+    engine: &Engine,
+    directory: &RunDir,
+    chosen: impl Fn((Time, Time)) -> (Time, Time),
+) -> Result<Drawing, Failure> {
+    if !directory.capture().is_file() {
+        return Err(Failure::Usage(format!(
+            "{} is a run of real processes: which messages they sent is known only if `{} run --pcap` captured them",
+            directory.path().display(),
+            program::name()
+        )));
+    }
+    let scenario = scenario::stored(engine, directory)?;
+    let judged = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
+    let run = judged.run().ok_or_else(|| Failure::Usage("its history makes no sense".into()))?;
+    let (from, to) = chosen(counterexample::window(&run, &judged.results.reports));
+    let mut diagram = Diagram::new(scenario.node_names().into_iter().chain(scenario.client_names()).collect());
+    let started = run.header.as_ref().map_or(0, |header| header.started_unix_ms) * 1_000_000;
+    crate::capture::draw(&directory.capture(), started, from, to, &mut diagram)
+        .map_err(|e| Failure::infrastructure("can't read the capture", e))?;
+    Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: None })
+}
+
+/// When it went wrong, or the first thing that the workload asked for.
+fn moments(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
+    let checkers = simulator(engine).checkers(&case.scenario);
+    let judgement = duress_hunt::judge(run, &checkers, &BUDGET);
+    let core = judgement.violations.iter().map(|violation| &violation.core).find(|core| !core.is_empty());
+    let asked = |event: &Event| matches!(&event.kind, EventKind::Invoke(invocation) if !invocation.op.is_probe());
+    match (core, run.events.iter().position(asked)) {
+        (None, Some(first)) => {
+            let (_, to) = around(&run.events, &[first]);
+            // Without what comes next.
+            (run.events[first].time, Time(to.0.saturating_sub(1_000_001)))
+        }
+        (core, _) => around(&run.events, core.map_or(&[], |core| core)),
+    }
+}

@@ -1,0 +1,12 @@
+//! Builds the artifacts of a stored run: its HTML report, CI report, counterexample and message diagram.
+//!
+//! `duress-report` defines these formats and knows nothing of scenarios or the simulator. This crate supplies their
+//! content.
+
+mod capture;
+pub mod caveats;
+pub mod ci;
+pub mod counterexample;
+pub mod diagram;
+pub mod html;
+pub mod messages;

@@ -1,0 +1,166 @@
+//! Writes a bundle: each file masked according to its format, then the manifest.
+
+use std::fs::File;
+use std::hash::Hasher;
+use std::io;
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
+
+use duress_engine::{RunDir, program};
+use serde_json::{Value, json};
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipWriter};
+
+use crate::collect::{From, Part};
+use crate::mask::Mask;
+use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT};
+use crate::portable::Portable;
+
+/// Everything that goes into one bundle.
+pub(crate) struct Contents {
+    pub(crate) parts: Vec<Part>,
+    /// The scenario and its files, if the target consists of programs.
+    pub(crate) portable: Option<Portable>,
+    pub(crate) mask: Mask,
+    pub(crate) simulated: bool,
+}
+
+/// A file of a bundle, for the listing.
+pub struct Listed {
+    /// The path within the archive.
+    pub name: String,
+    /// The uncompressed size.
+    pub bytes: u64,
+    /// The number of masked places.
+    pub masked: usize,
+}
+
+/// A zip archive that records the size and hash of each file.
+struct Writer<W: Write + Seek> {
+    zip: ZipWriter<W>,
+    listed: Vec<Listed>,
+    files: serde_json::Map<String, Value>,
+}
+
+/// Receives the next piece of a file and the number of masked places in it.
+type Sink<'a> = dyn FnMut(&[u8], usize) -> io::Result<()> + 'a;
+
+impl<W: Write + Seek> Writer<W> {
+    fn add(
+        &mut self,
+        name: &str,
+        is_executable: bool,
+        fill: &dyn Fn(&mut Sink<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.zip.start_file(name, options().unix_permissions(if is_executable { 0o755 } else { 0o644 }))?;
+        let (mut digest, mut bytes, mut masked) = (duress_sim::Digest::default(), 0, 0);
+        fill(&mut |piece, count| {
+            digest.write(piece);
+            (bytes, masked) = (bytes + piece.len() as u64, masked + count);
+            self.zip.write_all(piece)
+        })?;
+        let mut entry = json!({ "bytes": bytes, "xxh3": format!("{:016x}", digest.finish()) });
+        if is_executable {
+            entry["executable"] = true.into();
+        }
+        self.files.insert(name.into(), entry);
+        self.listed.push(Listed { name: name.into(), bytes, masked });
+        Ok(())
+    }
+}
+
+fn options() -> SimpleFileOptions {
+    SimpleFileOptions::default().compression_method(CompressionMethod::Deflated).large_file(true)
+}
+
+impl Contents {
+    /// Writes the archive, and returns its listing and the writer.
+    pub(crate) fn write<W: Write + Seek>(&self, to: W) -> io::Result<(Vec<Listed>, W)> {
+        let mut writer = Writer { zip: ZipWriter::new(to), listed: Vec::new(), files: serde_json::Map::new() };
+        for part in &self.parts {
+            writer.add(&part.name, false, &|sink| self.copy(part, sink))?;
+        }
+        for file in self.portable.iter().flat_map(|portable| &portable.files) {
+            writer.add(&file.name, file.is_executable, &|sink| sink(&file.bytes, file.masked))?;
+        }
+        let mut manifest = json!({
+            "format": if self.portable.is_some() { PORTABLE_FORMAT } else { PLAIN_FORMAT },
+            "duress": env!("CARGO_PKG_VERSION"),
+            "commit": program::commit(),
+            "machine": machine(),
+            "simulated": self.simulated,
+            "files": writer.files,
+        });
+        if let Some(portable) = &self.portable {
+            manifest["variables"] = portable.required().map(|secret| secret.variable.as_str()).collect();
+            manifest["external"] = portable.external.iter().map(|path| path.to_string_lossy()).collect();
+        }
+        writer.zip.start_file(MANIFEST, options())?;
+        writer.zip.write_all(format!("{manifest:#}\n").as_bytes())?;
+        Ok((writer.listed, writer.zip.finish()?))
+    }
+
+    /// Masks one part into `sink`.
+    fn copy(&self, part: &Part, sink: &mut Sink<'_>) -> io::Result<()> {
+        let name = part.name.as_str();
+        let mut reader = tail(&part.from)?;
+        let mask: fn(&Mask, &str) -> (String, usize) = match (name, &self.portable) {
+            ("scenario.yaml", Some(portable)) => return sink(portable.scenario.as_bytes(), portable.masked),
+            ("report.html", portable) => {
+                let mut html = Vec::new();
+                reader.read_to_end(&mut html)?;
+                let scenario = portable.as_ref().map(|portable| portable.scenario.as_str());
+                let (html, count) = self.mask.html(&String::from_utf8_lossy(&html), scenario);
+                return sink(html.as_bytes(), count);
+            }
+            // Built-in targets have no credentials, and any change to these files would change the run. ISSUE.md was
+            // masked before it was escaped.
+            ("run.script" | "ISSUE.md" | RunDir::CAPTURE, _) => |_, text| (text.to_owned(), 0),
+            (_, None) if name.ends_with(".yaml") => |_, text| (text.to_owned(), 0),
+            _ if name.ends_with(".json") || name.ends_with(".jsonl") => Mask::json,
+            _ => Mask::text,
+        };
+        let mut line = Vec::new();
+        while reader.read_until(b'\n', &mut line)? > 0 {
+            match mask(&self.mask, &String::from_utf8_lossy(&line)) {
+                (_, 0) => sink(&line, 0)?,
+                (masked, count) => sink(masked.as_bytes(), count)?,
+            }
+            line.clear();
+        }
+        Ok(())
+    }
+}
+
+/// The end of a file, from the start of a line.
+fn tail(from: &From) -> io::Result<Box<dyn BufRead + '_>> {
+    match from {
+        From::Text(text) => Ok(Box::new(text.as_bytes())),
+        From::File(path, limit) => {
+            let mut file = File::open(path)?;
+            let skipped = file.metadata()?.len().saturating_sub(*limit);
+            file.seek(SeekFrom::Start(skipped))?;
+            let mut lines = BufReader::with_capacity(1 << 18, file.take(*limit));
+            if skipped > 0 {
+                lines.skip_until(b'\n')?;
+            }
+            Ok(Box::new(lines))
+        }
+    }
+}
+
+/// Facts about the machine that may affect a run and do not identify its owner.
+fn machine() -> serde_json::Value {
+    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
+    let memory =
+        read("/proc/meminfo").lines().next().and_then(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok());
+    let system = read("/etc/os-release");
+    let system =
+        system.lines().find_map(|line| line.strip_prefix("PRETTY_NAME=")).unwrap_or_default().trim_matches('"');
+    json!({
+        "kernel": read("/proc/sys/kernel/osrelease").trim(),
+        "system": system,
+        "architecture": std::env::consts::ARCH,
+        "cores": std::thread::available_parallelism().map_or(1, usize::from),
+        "memory_mb": memory.map(|kib| kib / 1024),
+    })
+}

@@ -1,0 +1,224 @@
+//! `ISSUE.md`: what is wrong, for a maintainer who never heard of Duress.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use duress_checker_api::{Results, Verdict};
+use duress_engine::simulation::{simulator, trace};
+use duress_engine::{Engine, program, scenario};
+use duress_hunt::{BUDGET, Repro, counterexample, judge};
+use duress_report::text::{markdown, shell_path, shell_word};
+use duress_scenario::Scenario;
+use serde_yaml::Value;
+
+use crate::mask::Mask;
+use crate::portable::Portable;
+
+/// The most lines of a checker's explanation that are shown.
+const MAX_LINES: usize = 30;
+
+const CONTENTS: &str = "
+## What is in this file
+
+| file | |
+|---|---|
+| `report.html` | everything about the run, to be opened in a browser |
+| `scenario.yaml`, `*.repro.yaml` | what was run, in full |
+| `files/` | the scripts and configuration that the scenario refers to |
+| `history.jsonl` | every operation, fault and measurement, a line each |
+| `nodes/*/log` | what the nodes logged |
+| `manifest.json` | versions, machine, hashes |
+";
+
+/// The facts of a bug report.
+pub(crate) struct Issue<'a> {
+    pub(crate) engine: &'a Engine,
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) repro: Option<&'a Repro>,
+    pub(crate) results: Option<&'a Results>,
+    pub(crate) portable: Option<&'a Portable>,
+    pub(crate) mask: &'a Mask,
+    pub(crate) simulated: bool,
+}
+
+impl Issue<'_> {
+    /// The report, for a bundle that is attached as `file`.
+    pub(crate) fn text(&self, file: &Path) -> String {
+        let Issue { scenario, repro, .. } = *self;
+        let mut reports = self.results.into_iter().flat_map(|results| &results.reports);
+        let broken = reports.find(|report| report.verdict == Verdict::Invalid);
+        let summary = repro.map(|repro| &repro.summary).or(broken.map(|report| &report.summary));
+        let (system, details) = self.system();
+        let headline = format!("{system}: {}", summary.map_or("no violation was found", String::as_str));
+        let mut text = format!("# {}\n\n## What was tested\n\n", self.inline(&headline));
+        // A minimized repro has only the faults in its schedule.
+        let run = match repro.map(|repro| repro.case.schedule.len()) {
+            None => scenario::describe(scenario),
+            Some(0) => scenario::describe_with(scenario, "no faults"),
+            Some(1) => scenario::describe_with(scenario, "one fault"),
+            Some(count) => scenario::describe_with(scenario, &format!("{count} faults")),
+        };
+        let _ = writeln!(text, "Scenario {}.\n", self.inline(&run));
+        self.block(&mut text, &details);
+
+        let property = repro.map(|repro| repro.property.name()).or(broken.map(|report| &*report.checker));
+        let _ = writeln!(text, "## What was expected\n\n{}\n", wanted(property.unwrap_or_default()));
+        let facts = scenario.target.facts();
+        for (label, claim) in [("promises", &facts.promises), ("assumes", &facts.assumes)] {
+            if !claim.is_empty() {
+                let _ = writeln!(text, "What this configuration {label}: {}\n", self.inline(claim));
+            }
+        }
+        text.push_str("## What happened\n\n");
+        match (repro, broken) {
+            (Some(repro), _) => self.counterexample(&mut text, repro),
+            (None, Some(report)) => self.block(&mut text, &report.explanation),
+            (None, None) => text.push_str("No checker found a violation. `results.json` has their verdicts.\n\n"),
+        }
+        self.instructions(&mut text, file);
+        text + CONTENTS
+    }
+
+    /// The command that repeats the run from the bundle at `file`.
+    pub(crate) fn command(&self, file: &Path) -> String {
+        let file = shell_path(file);
+        let name = shell_word(program::name());
+        if self.repro.is_some() {
+            return format!("{name} replay {file}");
+        }
+        if self.simulated && self.results.is_some_and(|results| results.verdict == Verdict::Invalid) {
+            return format!("{name} replay {file}");
+        }
+        if self.simulated {
+            return format!("unzip -p {file} scenario.yaml | {name} run /dev/stdin --world sim");
+        }
+        let consent = if self.portable.is_some() { " --allow-programs" } else { "" };
+        let needs_images = self.scenario.target.kind() == "compose" || self.scenario.hosts.image.is_some();
+        let world = if needs_images { " --world docker" } else { "" };
+        // The scenario configures both the cluster and its clients, so any value works as a password.
+        let required = self.portable.into_iter().flat_map(Portable::required).zip(1..);
+        let variables: String =
+            required.map(|(secret, number)| format!("{0}=\"${{{0}:-stand-in-{number}}}\" ", secret.variable)).collect();
+        format!("{variables}{name} replay {file}{consent}{world} --times 10")
+    }
+
+    fn instructions(&self, text: &mut String, file: &Path) {
+        let _ = writeln!(
+            text,
+            "## How to see it again\n\nDuress {} runs a cluster, injects faults, and checks what clients saw. With it:\n",
+            program::version()
+        );
+        let command = self.command(file);
+        let fence = "`".repeat(command.matches('`').count().max(2) + 1);
+        let remark = match (self.repro, self.simulated) {
+            (Some(_), _) => "This is a simulation: it gives the same run every time, and `--trace` shows each message.",
+            (None, true) => {
+                "This is a simulation: the version that stored it gives the same run every time. Others may not."
+            }
+            (None, false) => "These are real processes: the faults come at the same times, but not every run may fail.",
+        };
+        let _ = writeln!(text, "{fence}sh\n{command}\n{fence}\n\n{remark}");
+        let Some(portable) = self.portable else { return };
+        text.push_str(
+            "`--allow-programs` runs the programs in `scenario.yaml` with your permissions, so read it first.\n",
+        );
+        if portable.required().next().is_some() {
+            text.push_str(
+                "\nCredentials were masked. The command uses stand-in values unless you export these variables:\n\n",
+            );
+            text.push_str("| variable | stands for |\n|---|---|\n");
+        }
+        for secret in portable.required() {
+            let _ = writeln!(text, "| `{}` | {} |", secret.variable, self.inline(&secret.origin));
+        }
+        if !portable.external.is_empty() {
+            text.push_str("\nThe scenario also needs these paths, which are not in this file:\n\n");
+        }
+        for path in &portable.external {
+            let _ = writeln!(text, "- {}", markdown(&path.to_string_lossy()));
+        }
+    }
+
+    /// The name of the tested system, and lines that say how it was started.
+    fn system(&self) -> (String, Vec<String>) {
+        let target = &self.scenario.target;
+        let Some(portable) = self.portable else {
+            return (target.kind().into(), vec![format!("{}: {}", target.kind(), target.plug.about())]);
+        };
+        let masked: Value = duress_yaml::from_str(&portable.scenario).unwrap_or_default();
+        let project: Value =
+            masked["target"]["file"].as_str().and_then(|file| duress_yaml::from_str(file).ok()).unwrap_or_default();
+        let (mut names, mut lines) = (Vec::new(), Vec::new());
+        for (service, definition) in project["services"].as_mapping().into_iter().flatten() {
+            let service = service.as_str().unwrap_or_default();
+            let image = definition["image"].as_str();
+            lines.push(format!("{service}: {}", image.unwrap_or("built from its Dockerfile")));
+            names.extend(Some(image.unwrap_or(service)).filter(|name| !names.contains(name)));
+        }
+        let command: Vec<&str> =
+            masked["target"]["command"].as_sequence().into_iter().flatten().filter_map(Value::as_str).collect();
+        if !command.is_empty() {
+            lines.push(command.iter().map(|word| shell_word(word).to_string()).collect::<Vec<_>>().join(" "));
+            names.push(program_name(&command).unwrap_or(&self.scenario.name));
+        }
+        lines.extend(self.scenario.hosts.image.iter().map(|image| format!("in the image {image}")));
+        (if names.is_empty() { target.kind().into() } else { names.join(", ") }, lines)
+    }
+
+    /// Appends the steps of a finding and the checker's explanation.
+    fn counterexample(&self, text: &mut String, repro: &Repro) {
+        let mut simulator = simulator(self.engine);
+        let run = simulator.simulate(&repro.case);
+        if let Some(mismatch) = trace::repro_mismatch(repro, &run) {
+            let note = format!("The finding's steps are left out, because {mismatch}.");
+            let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
+            return;
+        }
+        let judgement = judge(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
+        let violation = judgement.of(&repro.property);
+        for point in counterexample::story(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {
+            let _ = writeln!(text, "{}", self.inline(&point));
+        }
+        text.push_str("\nThe checker's explanation:\n\n");
+        self.block(text, violation.map_or(&[][..], |violation| &violation.explanation));
+    }
+
+    /// Foreign text, masked and escaped, for use within a line.
+    fn inline(&self, text: &str) -> String {
+        markdown(&self.mask.text(text).0).to_string()
+    }
+
+    /// Appends foreign lines as an indented code block, which no content can close.
+    fn block(&self, text: &mut String, lines: &[String]) {
+        let masked = self.mask.text(&lines.join("\n")).0;
+        for line in masked.lines().take(MAX_LINES) {
+            let _ = writeln!(text, "    {}", line.replace(char::is_control, " "));
+        }
+        text.push('\n');
+    }
+}
+
+/// The file name of the program or script that a command starts. `None` for an inline script.
+fn program_name<'a>(command: &[&'a str]) -> Option<&'a str> {
+    const LAUNCHERS: [&str; 9] = ["env", "sh", "bash", "python", "node", "ruby", "perl", "java", "bb"];
+    let word = command.iter().find(|word| {
+        let name = word.rsplit('/').next().unwrap_or(word).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        !LAUNCHERS.contains(&name) && !word.starts_with('-') && (word.contains(' ') || !word.contains('='))
+    })?;
+    word.rsplit('/').next().filter(|_| !word.contains(char::is_whitespace))
+}
+
+/// What a property says, for whoever doesn't know its name.
+fn wanted(property: &str) -> &'static str {
+    match property {
+        "linearizable" => {
+            "That every operation takes effect at one moment between question and answer, for all clients alike."
+        }
+        "split-brain" => "That no two nodes act as leader at once.",
+        "mutual-exclusion" => "That nobody else gets a lock while somebody holds it.",
+        "unavailable" => "That the cluster serves again once everything is healed.",
+        "convergence" => "That all nodes come to have the same once everything is healed.",
+        "node-ends" | "panic" | "log-patterns" => "That no node fails by itself.",
+        _ => "That no answer contradicts another.",
+    }
+}

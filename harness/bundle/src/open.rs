@@ -1,0 +1,120 @@
+//! Reads bundles, which may come from anyone. Files are read by name, and every read is bounded.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use duress_checker_api::{Results, Verdict};
+use duress_engine::Failure;
+use serde_json::Value;
+use zip::ZipArchive;
+
+use crate::files::FOLDER;
+
+/// The format of a bundle whose scenario runs as it is.
+pub(crate) const PLAIN_FORMAT: u64 = 1;
+/// The format of a bundle whose scenario has tokens and files of its own.
+pub(crate) const PORTABLE_FORMAT: u64 = 2;
+/// The file that says what made a bundle.
+pub(crate) const MANIFEST: &str = "manifest.json";
+
+/// The limit on the manifest, the scenario, the results and a repro, whatever size the archive declares.
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
+/// The limit on the entries of the archive.
+const MAX_ENTRIES: usize = 10_000;
+
+/// What a bundle is about.
+pub enum Bundled {
+    /// A finding, exactly repeatable: the text of its file, and that file's name.
+    Finding(Vec<u8>, String),
+    /// A run of real processes: its scenario, and the judges that found something.
+    Run(Vec<u8>, Vec<String>),
+    /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
+    Simulation(Vec<u8>, Vec<String>),
+}
+
+/// Whether a file is an archive.
+pub fn is_bundle(path: &Path) -> bool {
+    let mut begin = [0; 4];
+    File::open(path).and_then(|mut file| file.read_exact(&mut begin)).is_ok() && begin == *b"PK\x03\x04"
+}
+
+/// An open bundle.
+pub(crate) struct Archive {
+    path: PathBuf,
+    zip: ZipArchive<BufReader<File>>,
+    manifest: Value,
+}
+
+fn invalid(path: &Path, reason: &dyn Display) -> Failure {
+    Failure::Usage(format!("{} is not a valid bundle: {reason}", path.display()))
+}
+
+impl Archive {
+    pub(crate) fn open(path: &Path) -> Result<Archive, Failure> {
+        let file = File::open(path).map_err(|e| invalid(path, &e))?;
+        let zip = ZipArchive::new(BufReader::new(file)).map_err(|e| invalid(path, &e))?;
+        if zip.len() > MAX_ENTRIES {
+            return Err(invalid(path, &format!("it has {} files, and the limit is {MAX_ENTRIES}", zip.len())));
+        }
+        let mut archive = Archive { path: path.to_owned(), zip, manifest: Value::Null };
+        let manifest = archive.read(MANIFEST, MAX_DOCUMENT_BYTES)?;
+        archive.manifest = serde_json::from_slice(&manifest).map_err(|e| invalid(path, &e))?;
+        match &archive.manifest["format"] {
+            format if *format == PLAIN_FORMAT || *format == PORTABLE_FORMAT => Ok(archive),
+            format => {
+                Err(invalid(path, &format!("its format is {format}, and this version reads up to {PORTABLE_FORMAT}")))
+            }
+        }
+    }
+
+    pub(crate) fn invalid(&self, reason: &dyn Display) -> Failure {
+        invalid(&self.path, reason)
+    }
+
+    pub(crate) fn is_portable(&self) -> bool {
+        self.manifest["format"] == PORTABLE_FORMAT
+    }
+
+    /// The names of the files that the manifest lists.
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
+        self.manifest["files"].as_object().into_iter().flat_map(|files| files.keys().cloned())
+    }
+
+    /// The strings of a list in the manifest.
+    pub(crate) fn list(&self, key: &str) -> impl Iterator<Item = String> {
+        self.manifest[key].as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned))
+    }
+
+    pub(crate) fn is_executable(&self, name: &str) -> bool {
+        self.manifest["files"][name]["executable"] == true
+    }
+
+    /// The contents of a file of at most `limit` bytes.
+    pub(crate) fn read(&mut self, name: &str, limit: u64) -> Result<Vec<u8>, Failure> {
+        let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
+        let mut bytes = Vec::new();
+        let file = self.zip.by_name(name).map_err(|e| failed(&e))?;
+        file.take(limit + 1).read_to_end(&mut bytes).map_err(|e| failed(&e))?;
+        if bytes.len() as u64 > limit { Err(failed(&format!("longer than {limit} bytes"))) } else { Ok(bytes) }
+    }
+}
+
+/// Reads what a bundle is about, and which version wrote it.
+pub fn open(path: &Path) -> Result<(Bundled, String), Failure> {
+    let mut archive = Archive::open(path)?;
+    let version =
+        archive.manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
+    let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FOLDER));
+    if let Some(name) = repro {
+        return Ok((Bundled::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
+    }
+    let scenario = archive.read("scenario.yaml", MAX_DOCUMENT_BYTES)?;
+    let results = archive.read("results.json", MAX_DOCUMENT_BYTES).ok();
+    let results = results.and_then(|text| serde_json::from_slice::<Results>(&text).ok());
+    let reports = results.into_iter().flat_map(|results| results.reports);
+    let broken = reports.filter(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
+    let bundled = if archive.manifest["simulated"] == true { Bundled::Simulation } else { Bundled::Run };
+    Ok((bundled(scenario, broken.collect()), version))
+}

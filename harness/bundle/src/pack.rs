@@ -1,0 +1,125 @@
+//! Assembles a bundle and writes it.
+
+use std::fs::File;
+use std::io;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use duress_engine::{Engine, Failure, RunDir, scenario};
+use duress_hunt::Repro;
+use duress_scenario::Scenario;
+
+use crate::archive::{Contents, Listed};
+use crate::collect::{From, Part, gather, is_simulated, run_directory};
+use crate::issue::Issue;
+use crate::mask::{Machine, Mask};
+use crate::portable::Portable;
+use crate::secrets::Secrets;
+
+/// A run, a hunt or a finding that is about to be bundled.
+pub struct Source {
+    scenario: Scenario,
+    default_name: PathBuf,
+    parts: Vec<Part>,
+    repro: Option<Repro>,
+    simulated: bool,
+}
+
+impl Source {
+    /// Reads the directory of a run or a hunt, or a repro file.
+    pub fn open(engine: &Engine, path: &Path) -> Result<Source, Failure> {
+        let (name, parts, repro) = gather(engine, path)?;
+        let scenario = match &repro {
+            Some(repro) => repro.case.scenario.clone(),
+            None => scenario::stored(engine, &run_directory(path)?)?,
+        };
+        let default_name = PathBuf::from(format!("duress-{name}.zip"));
+        Ok(Source { scenario, default_name, parts, repro, simulated: is_simulated(path) })
+    }
+
+    /// The file name to use if the user gives none.
+    pub fn default_name(&self) -> &Path {
+        &self.default_name
+    }
+
+    /// Masks credentials and composes `ISSUE.md` for a bundle at `output`, where `-` stands for an unnamed stream.
+    /// `include_files` also packs the files that the scenario refers to.
+    pub fn pack(self, engine: &Engine, output: &Path, include_files: bool) -> Result<Bundle, Failure> {
+        let Source { scenario, default_name, mut parts, repro, simulated } = self;
+        let results = parts.iter().find(|part| part.name == "results.json").and_then(|part| match &part.from {
+            From::File(path, _) => serde_json::from_slice(&std::fs::read(path).ok()?).ok(),
+            From::Text(text) => serde_json::from_str(text).ok(),
+        });
+        let is_stdout = output.as_os_str() == "-";
+        let has_programs = engine.target_of(&scenario)?.programs().is_some();
+        let portable = has_programs.then(|| Portable::new(&scenario.to_yaml(), include_files)).transpose();
+        let portable = portable.map_err(|e| Failure::infrastructure("can't mask the scenario", e))?;
+        let no_secrets = Secrets::default();
+        let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
+        let mask =
+            Mask::new(secrets, &Machine::this()).map_err(|e| Failure::infrastructure("can't mask the run", e))?;
+        if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
+            engine.warn(&format!(
+                "warning: {} is left out, because credentials in captured frames can't be masked",
+                RunDir::CAPTURE
+            ));
+        }
+        let issue = Issue {
+            engine,
+            scenario: &scenario,
+            repro: repro.as_ref(),
+            results: results.as_ref(),
+            portable: portable.as_ref(),
+            mask: &mask,
+            simulated,
+        };
+        let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
+        let command = issue.command(output);
+        parts.push(Part { name: "ISSUE.md".into(), from: From::Text(issue.text(attachment)) });
+        let contents = Contents { parts, portable, mask, simulated };
+        Ok(Bundle { scenario, replay_command: command, contents })
+    }
+}
+
+/// A bundle that is ready to be written.
+pub struct Bundle {
+    /// The scenario, unmasked.
+    pub scenario: Scenario,
+    /// The shell command that replays the bundle.
+    pub replay_command: String,
+    contents: Contents,
+}
+
+impl Bundle {
+    /// Descriptions of the values that are masked.
+    pub fn masked(&self) -> &[String] {
+        &self.contents.mask.descriptions
+    }
+
+    /// The paths that the scenario needs and the bundle does not contain.
+    pub fn external_paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.contents.portable.iter().flat_map(|portable| &portable.external)
+    }
+
+    /// Builds the archive in memory and copies it to `stream`. Returns the archive's listing.
+    pub fn write(&self, stream: &mut dyn Write) -> io::Result<Vec<Listed>> {
+        let (listed, whole) = self.contents.write(io::Cursor::new(Vec::new()))?;
+        stream.write_all(whole.get_ref()).map(|()| listed)
+    }
+
+    /// Writes the archive to a file, a pipe or a device. Returns the archive's listing.
+    pub fn save(&self, output: &Path) -> io::Result<Vec<Listed>> {
+        // `/dev/stdout` may lead to a regular file, and must not be replaced.
+        let is_descriptor = ["/dev/stdout", "/dev/fd", "/proc"].iter().any(|start| output.starts_with(start));
+        if is_descriptor || output.metadata().is_ok_and(|there| !there.is_file()) {
+            return self.write(&mut File::options().write(true).open(output)?);
+        }
+        // The bundle gets its name only when it is complete. `create_new` never follows a link.
+        let partial = output.with_extension(format!("zip.{}.part", scenario::fresh_seed()));
+        let written = self.contents.write(BufWriter::new(File::create_new(&partial)?)).and_then(|(listed, mut to)| {
+            to.flush()?;
+            std::fs::rename(&partial, output).map(|()| listed)
+        });
+        written.inspect_err(|_| _ = std::fs::remove_file(&partial))
+    }
+}

@@ -1,0 +1,173 @@
+//! Turns a received bundle back into a scenario that can run: unpacks its files and fills in the masked values.
+
+use std::fs::{DirBuilder, File};
+use std::io;
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Component, Path, PathBuf};
+
+use duress_engine::{Engine, Failure, scenario};
+use duress_scenario::Scenario;
+
+use crate::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
+use crate::open::Archive;
+use crate::secrets;
+use crate::secrets::{splice, token};
+
+/// The folder of a store into which bundles are unpacked. The files stay, because the replayed runs refer to them.
+const UNPACKED: &str = ".bundles";
+
+/// The scenario `yaml` of the bundle at `path`, ready to run. Nothing is written or read from the environment before the
+/// user has consented with `allow_programs`.
+pub fn restore(
+    engine: &Engine,
+    path: &Path,
+    yaml: &[u8],
+    allow_programs: bool,
+    out: &Path,
+) -> Result<Scenario, Failure> {
+    let mut archive = Archive::open(path)?;
+    let parse = |yaml: &[u8]| {
+        let scenario = Scenario::parse_bytes(yaml, "the bundle's scenario", &[], &engine.definitions());
+        scenario.map_err(|error| Failure::Usage(error.to_string()))
+    };
+    if !archive.is_portable() {
+        let upgraded = |error| scenario::upgraded(engine, yaml).ok_or(error).and_then(|text| parse(text.as_bytes()));
+        let scenario = parse(yaml).or_else(upgraded)?;
+        return match allow_programs || engine.target_of(&scenario)?.programs().is_none() {
+            true => Ok(scenario),
+            false => Err(refusal(&archive, yaml)),
+        };
+    }
+    if !allow_programs {
+        return Err(refusal(&archive, yaml));
+    }
+    let restored = unpack(&mut archive, yaml, out, &|name| std::env::var(name).ok())?;
+    for missing in archive.list("external").filter(|path| !Path::new(path).exists()) {
+        engine.warn(&format!(
+            "warning: the scenario refers to {missing:?}, which is neither in the bundle nor on this machine"
+        ));
+    }
+    parse(restored.as_bytes())
+}
+
+/// The error that asks for consent.
+fn refusal(archive: &Archive, yaml: &[u8]) -> Failure {
+    let mut message = format!(
+        "this bundle runs programs with your permissions. Read its scenario and files, then pass --allow-programs\n\n{}",
+        String::from_utf8_lossy(yaml)
+    );
+    let files: Vec<String> = archive.names().filter(|name| name.starts_with(FOLDER)).collect();
+    for (label, names) in [("files", files), ("environment variables it reads", archive.list("variables").collect())] {
+        if !names.is_empty() {
+            message += &format!("\n{label}: {}", names.join(", "));
+        }
+    }
+    Failure::Usage(message)
+}
+
+/// Unpacks the bundle's files into a new directory under `out`, and returns the scenario's YAML with all tokens replaced.
+pub(crate) fn unpack(
+    archive: &mut Archive,
+    yaml: &[u8],
+    out: &Path,
+    environment: &dyn Fn(&str) -> Option<String>,
+) -> Result<String, Failure> {
+    let is_name =
+        |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    let (mut values, mut missing) = (Vec::new(), Vec::new());
+    for variable in archive.list("variables") {
+        if !is_name(&variable) {
+            return Err(archive.invalid(&format!("{variable:?} is not the name of a variable")));
+        }
+        match environment(&variable) {
+            Some(value) => values.push((token(&variable), value)),
+            None => missing.push(variable),
+        }
+    }
+    if !missing.is_empty() {
+        let missing = missing.join(", ");
+        return Err(Failure::Usage(format!(
+            "the bundle's credentials are masked; set these environment variables: {missing}. ISSUE.md says where each is used"
+        )));
+    }
+    let mut scenario: serde_yaml::Value =
+        duress_yaml::from_slice(yaml).map_err(|error| archive.invalid(&format!("scenario.yaml: {error}")))?;
+    let files = read_files(archive)?;
+
+    let failed = |error| Failure::infrastructure(&format!("can't unpack the bundle in {}", out.display()), error);
+    let root = new_directory(&out.join(UNPACKED)).map_err(failed)?;
+    let Some(root_text) = root.to_str() else {
+        return Err(Failure::Usage(format!(
+            "a scenario can't refer to {}, which is not UTF-8; choose another --out",
+            root.display()
+        )));
+    };
+    values.push((ROOT_TOKEN.into(), root_text.into()));
+    let fill = |text: &str| {
+        let edits = values.iter().flat_map(|(token, value)| {
+            text.match_indices(token).map(|(at, token)| (at..at + token.len(), value.clone()))
+        });
+        splice(text, edits.collect()).0
+    };
+    for (name, bytes, is_executable) in files {
+        let text = std::str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0')).map(fill);
+        write_new(&root.join(name), text.as_ref().map_or(&bytes, |text| text.as_bytes()), is_executable)
+            .map_err(failed)?;
+    }
+    secrets::visit(&mut scenario, &mut |text, _| *text = fill(text));
+    if let Some(here) = scenario.get_mut("target").and_then(|target| target.get_mut("here")) {
+        let name = here
+            .as_str()
+            .filter(|name| is_inside(name))
+            .ok_or_else(|| archive.invalid(&"`here` is outside the bundle"))?;
+        std::fs::create_dir_all(root.join(name)).map_err(failed)?;
+        *here = format!("{root_text}/{name}").into();
+    }
+    serde_yaml::to_string(&scenario).map_err(|error| archive.invalid(&error))
+}
+
+/// Whether `name` is a relative path that stays inside the bundle's folder of files.
+fn is_inside(name: &str) -> bool {
+    name.starts_with(FOLDER) && Path::new(name).components().all(|component| matches!(component, Component::Normal(_)))
+}
+
+/// The name, contents and executable bit of each of the scenario's files, within the limits.
+fn read_files(archive: &mut Archive) -> Result<Vec<(String, Vec<u8>, bool)>, Failure> {
+    let names: Vec<String> = archive.names().filter(|name| name.starts_with(FOLDER)).collect();
+    if names.len() > MAX_FILES {
+        return Err(archive.invalid(&format!("its scenario has more than {MAX_FILES} files")));
+    }
+    // Tokens can be longer than the values that they replace.
+    let mut budget = MAX_BYTES + (16 << 20);
+    let mut files = Vec::new();
+    for name in names {
+        if !is_inside(&name) {
+            return Err(archive.invalid(&format!("{name:?} is outside the bundle")));
+        }
+        let bytes = archive.read(&name, budget)?;
+        budget -= bytes.len() as u64;
+        let is_executable = archive.is_executable(&name);
+        files.push((name, bytes, is_executable));
+    }
+    Ok(files)
+}
+
+/// Creates an empty directory in `parent` that only this user can enter, since it will hold credentials.
+fn new_directory(parent: &Path) -> io::Result<PathBuf> {
+    std::fs::create_dir_all(parent)?;
+    let path = parent.canonicalize()?.join(format!("{}-{}", std::process::id(), scenario::fresh_seed()));
+    DirBuilder::new().mode(0o700).create(&path)?;
+    Ok(path)
+}
+
+/// Writes a regular file. Links are never created, so no path can lead out of the new directory.
+fn write_new(path: &Path, bytes: &[u8], is_executable: bool) -> io::Result<()> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    File::options()
+        .write(true)
+        .create_new(true)
+        .mode(if is_executable { 0o755 } else { 0o644 })
+        .open(path)?
+        .write_all(bytes)
+}

@@ -1,0 +1,209 @@
+//! The credentials of a scenario and its files, and the environment variables that stand for them.
+//!
+//! A credential is replaced by a token such as `__MASKED_DB_PASSWORD__`, which needs no quoting in YAML, JSON, URLs or a
+//! shell. `replay` puts the value of the variable `DB_PASSWORD` in its place.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde_yaml::Value;
+
+use crate::detect;
+use crate::detect::{Found, Hint, MARK, Syntax};
+
+/// Default passwords, and words of histories and reports. They mean something else nearly everywhere they occur.
+const COMMON: &str = "admin append async data default duress enqueue dequeue etcd example fail false guest info invalid \
+    invoke leader local localhost main mariadb master mysql nats node pass password postgres primary rabbitmq read redis \
+    register replica root secret server test token true unknown user valid write";
+
+/// The token that stands for the value of `variable`.
+pub(crate) fn token(variable: &str) -> String {
+    format!("{MARK}{variable}__")
+}
+
+/// Whether an occurrence of `value` in arbitrary text is likely to be that value, and not a coincidence.
+pub(crate) fn is_distinctive(value: &str) -> bool {
+    let min_length = if value.bytes().all(|byte| byte.is_ascii_digit()) { 6 } else { 4 };
+    value.len() >= min_length && !COMMON.split_whitespace().any(|word| word.eq_ignore_ascii_case(value))
+}
+
+/// Whether `text[range]` counts as an occurrence. A short value does only as a word of its own.
+pub(crate) fn stands_alone(text: &str, range: &Range<usize>) -> bool {
+    let is_word = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
+    let bytes = text.as_bytes();
+    range.len() >= 10 || !is_word(bytes[..range.start].last()) && !is_word(bytes.get(range.end))
+}
+
+/// Applies `edits` to `text`, and counts them. Of overlapping edits, the earliest and then the longest wins.
+pub(crate) fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, usize) {
+    edits.sort_by_key(|(range, _)| (range.start, std::cmp::Reverse(range.end)));
+    let (mut result, mut done, mut count) = (String::with_capacity(text.len()), 0, 0);
+    for (range, replacement) in edits {
+        if range.start >= done {
+            result.extend([&text[done..range.start], &replacement]);
+            (done, count) = (range.end, count + 1);
+        }
+    }
+    (result + &text[done..], count)
+}
+
+/// One credential.
+pub(crate) struct Secret {
+    pub(crate) value: String,
+    /// The variable that supplies it to `replay`.
+    pub(crate) variable: String,
+    /// Where it was found, such as `--requirepass in scenario.yaml`.
+    pub(crate) origin: String,
+}
+
+/// All credentials of a run, each value once.
+#[derive(Default)]
+pub(crate) struct Secrets(Vec<Secret>);
+
+impl Secrets {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Secret> {
+        self.0.iter()
+    }
+
+    /// Records the credential `found` in `text`, a part of `file`.
+    pub(crate) fn add(&mut self, text: &str, found: &Found, file: &str) {
+        let value = &text[found.range.clone()];
+        if self.iter().any(|secret| secret.value == value) {
+            return;
+        }
+        let name: String = found.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+        let base = match found.is_variable && name == found.name && !name.starts_with(|c: char| c.is_ascii_digit()) {
+            true => name,
+            false => format!("DURESS_SECRET_{}", name.trim_matches('_').to_ascii_uppercase()),
+        };
+        let taken: BTreeSet<&str> = self.iter().map(|secret| secret.variable.as_str()).collect();
+        let numbered = (2..=taken.len() + 1).map(|number| format!("{base}_{number}"));
+        let variable = std::iter::once(base.clone()).chain(numbered).find(|name| !taken.contains(name.as_str()));
+        let origin = format!("{} in {file}", found.name);
+        self.0.push(Secret { value: value.to_owned(), variable: variable.unwrap_or(base), origin });
+    }
+
+    /// The edits that mask `text`: the credentials `found` by position, and distinctive ones wherever they occur.
+    pub(crate) fn edits(&self, text: &str, found: &[Found]) -> Vec<(Range<usize>, String)> {
+        let mut edits = Vec::new();
+        for secret in self.iter() {
+            let at_positions =
+                found.iter().map(|found| found.range.clone()).filter(|at| text[at.clone()] == secret.value);
+            let occurrences = text.match_indices(&secret.value).map(|(at, value)| at..at + value.len());
+            let elsewhere = occurrences.filter(|range| is_distinctive(&secret.value) && stands_alone(text, range));
+            edits.extend(at_positions.chain(elsewhere).map(|range| (range, token(&secret.variable))));
+        }
+        edits
+    }
+}
+
+/// Receives a string of a scenario with the credentials in it, and may change the string.
+pub(crate) type Visitor<'a> = dyn FnMut(&mut String, Vec<Found>) + 'a;
+
+/// Visits every free-form string of a resolved scenario, including those of an embedded Compose project.
+pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
+    for section in ["target", "log_patterns"] {
+        scenario.get_mut(section).into_iter().for_each(|value| visit_value(value, &mut vec![section.into()], visitor));
+    }
+}
+
+fn visit_value(value: &mut Value, path: &mut Vec<String>, visitor: &mut Visitor<'_>) {
+    match value {
+        Value::Mapping(map) => {
+            let is_set = |key| map.get(key).and_then(Value::as_mapping).is_some_and(|commands| !commands.is_empty());
+            let has_positional_login = is_set("amqp") || is_set("nats");
+            for (key, value) in map.iter_mut() {
+                path.push(key.as_str().unwrap_or_default().to_owned());
+                match value {
+                    Value::String(text) => visit_string(text, path, has_positional_login, visitor),
+                    nested => visit_value(nested, path, visitor),
+                }
+                path.pop();
+            }
+        }
+        Value::Sequence(items) => {
+            let words: Vec<&str> = items.iter().map(|item| item.as_str().unwrap_or_default()).collect();
+            let arguments = detect::in_arguments(&words);
+            for (index, item) in items.iter_mut().enumerate() {
+                let Value::String(text) = item else {
+                    visit_value(item, path, visitor);
+                    continue;
+                };
+                let own = arguments.iter().filter(|(at, _)| *at == index).map(|(_, found)| found.clone());
+                let found = own.chain(detect::in_text(text, Syntax::Config)).collect();
+                visitor(text, found);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, visitor: &mut Visitor<'_>) {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+    let whole = |name: &str| Found::new(0..text.trim_end().len(), name);
+    let own = match path[..] {
+        ["target", "kind" | "ends" | "serves" | "topology" | "latency_dist"] => return,
+        ["target", "file"] => return visit_compose(text, visitor),
+        ["secrets", name, "content"] => Some(whole(name)).filter(|found| !found.range.is_empty()),
+        [.., "environment", name] => {
+            // `hint` ignores these two spellings, which are ordinary words outside an environment.
+            let name_for_hint = match name {
+                "key" => "KEY",
+                "PASS" => "pass",
+                other => other,
+            };
+            let found = detect::in_value(name_for_hint, text);
+            found.map(|found| Found { name: name.into(), is_variable: found.range == (0..text.len()), ..found })
+        }
+        [.., "client" | "sentinel", "login"] => login(text, has_positional_login),
+        [.., name] => detect::in_value(name, text),
+        [] => None,
+    };
+    let syntax = if let [.., "files", name] = path[..] { crate::files::syntax(name.as_ref()) } else { Syntax::Config };
+    let found = own.into_iter().chain(detect::in_text(text, syntax)).collect();
+    visitor(text, found);
+}
+
+/// The password in `user password`, `token`, `AUTH [user] password`, `HELLO 3 AUTH user password` or a connection string.
+fn login(text: &str, is_positional: bool) -> Option<Found> {
+    let words = detect::words(text);
+    let auth = words.iter().position(|word| text[word.clone()].eq_ignore_ascii_case("auth"));
+    let password = match auth {
+        _ if is_positional => {
+            let text = text.trim_end();
+            text.trim_end_matches(|c: char| !c.is_whitespace()).len()..text.len()
+        }
+        Some(auth) => words.get(auth + 2).or(words.get(auth + 1))?.clone(),
+        None => connection_password(text)?,
+    };
+    detect::is_literal(&text[password.clone()], Hint::Password).then(|| Found::new(password, "login"))
+}
+
+/// The unquoted password of a connection string. It ends only at white space, so it may contain quotes and commas.
+fn connection_password(text: &str) -> Option<Range<usize>> {
+    const KEY: &str = "password=";
+    let start = text.match_indices(KEY).find(|(at, _)| *at == 0 || text[..*at].ends_with(' '))?.0 + KEY.len();
+    let value = text[start..].split(char::is_whitespace).next().filter(|value| !value.starts_with(['"', '\'']))?;
+    Some(start..start + value.len())
+}
+
+/// Visits a resolved Compose project, in which every `$` is doubled.
+fn visit_compose(text: &mut String, visitor: &mut Visitor<'_>) {
+    let Some(mut project) = duress_yaml::from_str::<Value>(text).ok().filter(Value::is_mapping) else {
+        let found = detect::in_text(text, Syntax::Config);
+        return visitor(text, found);
+    };
+    replace_in_strings(&mut project, "$$", "$");
+    visit_value(&mut project, &mut Vec::new(), visitor);
+    replace_in_strings(&mut project, "$", "$$");
+    *text = serde_yaml::to_string(&project).unwrap_or_default();
+}
+
+fn replace_in_strings(value: &mut Value, from: &str, to: &str) {
+    match value {
+        Value::String(text) => *text = text.replace(from, to),
+        Value::Sequence(items) => items.iter_mut().for_each(|item| replace_in_strings(item, from, to)),
+        Value::Mapping(map) => map.values_mut().for_each(|item| replace_in_strings(item, from, to)),
+        _ => {}
+    }
+}

@@ -1,0 +1,237 @@
+//! Bundles of synthetic run directories, from packing to unpacking.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use serde_yaml::Value;
+use zip::write::SimpleFileOptions;
+use zip::{ZipArchive, ZipWriter};
+
+use crate::archive::Contents;
+use crate::collect::{From, Part};
+use crate::mask::{Machine, Mask};
+use crate::open::Archive;
+use crate::portable::Portable;
+use crate::restore;
+
+/// A project folder, and the bundle of a run in it.
+struct Fixture {
+    _temporary: tempfile::TempDir,
+    root: PathBuf,
+}
+
+impl Fixture {
+    /// Creates `files`, in which `ROOT` stands for the folder. Names in a `bin` folder are executable.
+    fn new(files: &[(&str, &str)]) -> Fixture {
+        let temporary = tempfile::tempdir().unwrap();
+        let root = temporary.path().canonicalize().unwrap();
+        for (name, text) in files {
+            let path = root.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, text.replace("ROOT", root.to_str().unwrap())).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(if name.contains("bin/") { 0o755 } else { 0o644 }))
+                .unwrap();
+        }
+        Fixture { _temporary: temporary, root }
+    }
+
+    /// Bundles `scenario` with `records`, and returns the text of every file in the bundle.
+    fn pack(&self, scenario: &str, records: &[(&str, &str)]) -> BTreeMap<String, String> {
+        let portable = Portable::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true).unwrap();
+        let machine = Machine { name: "read".into(), home: "/home/ada".into(), ..Machine::default() };
+        let mask = Mask::new(&portable.secrets, &machine).unwrap();
+        let records = [("scenario.yaml", "")].iter().chain(records);
+        let parts =
+            records.map(|(name, text)| Part { name: (*name).into(), from: From::Text((*text).into()) }).collect();
+        let contents = Contents { parts, portable: Some(portable), mask, simulated: false };
+        contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
+        let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();
+        let read = |index| {
+            let (mut file, mut text) = (zip.by_index(index).unwrap(), String::new());
+            file.read_to_string(&mut text).unwrap();
+            (file.name().unwrap().to_string(), text)
+        };
+        (0..contents.parts.len() + contents.portable.as_ref().unwrap().files.len() + 1).map(read).collect()
+    }
+
+    /// The scenario that `replay` would run.
+    fn unpack(&self, variables: &[(&str, &str)]) -> Result<Value, String> {
+        let mut archive = Archive::open(&self.root.join("b.zip")).map_err(|error| error.to_string())?;
+        let yaml = archive.read("scenario.yaml", 1 << 20).unwrap();
+        let environment =
+            |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.to_string());
+        let restored = restore::unpack(&mut archive, &yaml, &self.root.join("out"), &environment);
+        restored.map(|yaml| serde_yaml::from_str(&yaml).unwrap()).map_err(|error| error.to_string())
+    }
+}
+
+fn yaml(text: &str) -> Value {
+    serde_yaml::from_str(text).unwrap()
+}
+
+#[test]
+fn credentials_leave_every_file_and_return_from_the_environment() {
+    let scenario = r#"
+target:
+  command: [redis-server, --requirepass, "hidden'1 <x>", "{here}/db.conf"]
+  environment: {DB_PASSWORD: 'hidden"2', AUTH_MODE: read, DB: "postgres://me:hidden3@{n1}/db"}
+  here: ROOT
+  client:
+    login: AUTH me "hidden'1 <x>"
+    http: {read: {request: "GET /{key}", headers: {Authorization: Bearer hidden4}}}
+"#;
+    let fixture = Fixture::new(&[("db.conf", "port 1\nmasterauth hidden5\n")]);
+    let records = [
+        ("history.jsonl", "{\"type\":\"fail\",\"f\":\"read\",\"error\":\"bad hidden\\\"2\"}\n{\"error\":\"hidden3"),
+        ("run.json", "{\n  \"mishaps\": [\"hidden4 in /home/ada/x\"]\n}\n"),
+        ("nodes/n1/log", "got hidden5, then password=hidden6\n"),
+        (
+            "report.html",
+            "<p>hidden&#39;1 &lt;x&gt;</p><pre>name: a\ntarget: hidden</pre><script type=\"application/json\">[\"hidden3\"]</script>",
+        ),
+    ];
+    let files = fixture.pack(scenario, &records);
+    assert_eq!(files.iter().find(|(_, text)| text.contains("hidden") || text.contains("/home/ada")), None);
+    let first = files["history.jsonl"].lines().next().unwrap();
+    assert_eq!(first, r#"{"type":"fail","f":"read","error":"bad __MASKED_DB_PASSWORD__"}"#);
+
+    let variables = [
+        ("DB_PASSWORD", "hidden\"2"),
+        ("DURESS_SECRET_REQUIREPASS", "hidden'1 <x>"),
+        ("DURESS_SECRET_URL_PASSWORD", "hidden3"),
+        ("DURESS_SECRET_AUTHORIZATION", "hidden4"),
+        ("DURESS_SECRET_MASTERAUTH", "hidden5"),
+    ];
+    let error = fixture.unpack(&variables[..3]).unwrap_err();
+    assert!(error.contains("variables: DURESS_SECRET_AUTHORIZATION, DURESS_SECRET_MASTERAUTH."), "{error}");
+    assert!(!fixture.root.join("out").exists());
+    let restored = fixture.unpack(&variables).unwrap();
+    let here = restored["target"]["here"].as_str().unwrap();
+    assert_eq!(restored, yaml(&scenario.replace("ROOT", here)));
+    assert_eq!(fs::read_to_string(format!("{here}/db.conf")).unwrap(), "port 1\nmasterauth hidden5\n");
+}
+
+#[test]
+fn a_password_that_is_an_ordinary_word_is_masked_only_as_a_password() {
+    let scenario =
+        "target: {command: [postgres], environment: {PGPASSWORD: postgres, TOKEN: read, PIN_SECRET: '123456'},
+        client: {login: guest guest, amqp: {read: get x}}}";
+    let history = "{\"time\":123456,\"f\":\"read\",\"value\":[[\"read\",\"x\",123456]]}\n";
+    let files = Fixture::new(&[]).pack(scenario, &[("history.jsonl", history)]);
+    assert_eq!(files["history.jsonl"], history);
+    let masked = "target: {command: [postgres], environment: {PGPASSWORD: __MASKED_PGPASSWORD__, TOKEN: __MASKED_TOKEN__,
+        PIN_SECRET: __MASKED_PIN_SECRET__}, client: {login: guest __MASKED_DURESS_SECRET_LOGIN__, amqp: {read: get x}}}";
+    assert_eq!(yaml(&files["scenario.yaml"]), yaml(masked));
+}
+
+#[test]
+fn every_kind_of_login_loses_its_password() {
+    for (protocol, login, masked) in [
+        ("redis", "auth pw", "auth X"),
+        ("redis", "HELLO 3 AUTH me pw", "HELLO 3 AUTH me X"),
+        ("redis", "SELECT 1", "SELECT 1"),
+        ("mysql", "user=me password=a'b,c; database=test", "user=me password=X database=test"),
+        ("nats", "pw", "X"),
+        ("amqp", "me pw", "me X"),
+    ] {
+        let scenario = |login: &str| json!({ "target": { "client": { "login": login, protocol: { "read": "x" } } } });
+        let files = Fixture::new(&[]).pack(&scenario(login).to_string(), &[]);
+        let expected = scenario(&masked.replace('X', "__MASKED_DURESS_SECRET_LOGIN__"));
+        assert_eq!(yaml(&files["scenario.yaml"]), yaml(&expected.to_string()), "{login}");
+    }
+}
+
+#[test]
+fn a_file_full_of_credentials_is_left_out() {
+    let accounts: String = (0..500).map(|number| format!("password=hidden{number}\n")).collect();
+    let fixture = Fixture::new(&[("accounts", &accounts)]);
+    let files = fixture.pack("target: {here: ROOT, command: [db, '{here}/accounts']}", &[]);
+    assert!(files.keys().eq(["manifest.json", "scenario.yaml"]));
+    assert_eq!(yaml(&files["manifest.json"])["external"][0].as_str(), fixture.root.join("accounts").to_str());
+}
+
+#[test]
+fn a_compose_project_keeps_its_escaping_mounts_and_secrets() {
+    let scenario = "target:
+  here: ROOT
+  file: |
+    services:
+      db: {environment: {PASSWORD: hidden$$1}, volumes: [{source: ROOT/conf, target: /etc/db}]}
+    secrets: {a: {content: hidden2}, b: {file: ROOT/b.txt}}
+";
+    let fixture = Fixture::new(&[("conf/db.ini", "x=1"), ("conf/.git/HEAD", ""), ("b.txt", "hidden 3\n")]);
+    let files = fixture.pack(scenario, &[]);
+    assert!(files.keys().eq(["files/project/b.txt", "files/project/conf/db.ini", "manifest.json", "scenario.yaml"]));
+    assert_eq!(files.iter().find(|(_, text)| text.contains("hidden")), None);
+    let variables = [("PASSWORD", "hidden$1"), ("DURESS_SECRET_A", "hidden2"), ("DURESS_SECRET_B_TXT", "hidden 3")];
+    let restored = fixture.unpack(&variables).unwrap();
+    let expected = yaml(&scenario.replace("ROOT", restored["target"]["here"].as_str().unwrap()));
+    let project = |scenario: &Value| yaml(scenario["target"]["file"].as_str().unwrap());
+    assert_eq!(project(&restored), project(&expected));
+}
+
+#[test]
+fn project_files_are_packed_and_installed_programs_keep_their_paths() {
+    let fixture = Fixture::new(&[
+        ("app/test/my client.py", "from wire import connect\npassword = args.password\n"),
+        ("app/test/wire.py", ""),
+        ("app/test/unrelated.py", ""),
+        ("app/bin/start", "#!/bin/sh"),
+        ("home/bin/server", "#!/bin/sh"),
+        ("shared/db.conf", "include more.conf"),
+        ("shared/more.conf", ""),
+    ]);
+    std::os::unix::fs::symlink("/bin/sh", fixture.root.join("app/test/shell")).unwrap();
+    let scenario = r#"target: {here: ROOT/app/test, command:
+        [ROOT/home/bin/server, "{here}/my client.py", "{here}/../bin/start x", --config=ROOT/shared/db.conf, "{here}/shell"]}"#;
+    let files = fixture.pack(scenario, &[]);
+    let packed: Vec<&str> = files.keys().filter_map(|name| name.strip_prefix("files/")).collect();
+    assert_eq!(
+        packed,
+        [
+            "other-1/db.conf",
+            "other-1/more.conf",
+            "project/bin/start",
+            "project/test/my client.py",
+            "project/test/wire.py"
+        ]
+    );
+    assert!(files["files/project/test/my client.py"].contains("args.password"));
+    let restored = fixture.unpack(&[]).unwrap();
+    let word = |index: usize| restored["target"]["command"][index].as_str().unwrap();
+    let here = Path::new(restored["target"]["here"].as_str().unwrap());
+    assert_eq!(
+        [word(0), word(4)].map(PathBuf::from),
+        ["home/bin/server", "app/test/shell"].map(|name| fixture.root.join(name))
+    );
+    assert_ne!(here.join("../bin/start").metadata().unwrap().permissions().mode() & 0o100, 0);
+    let config = Path::new(word(3).strip_prefix("--config=").unwrap());
+    assert!(config.starts_with(fixture.root.join("out")) && config.is_file());
+}
+
+#[test]
+fn a_received_bundle_cannot_write_outside_its_directory() {
+    let fixture = Fixture::new(&[]);
+    for (name, here) in
+        [("files/../../../escaped", "files/project"), ("files/a", "files/../../../escaped"), ("files/a", "/")]
+    {
+        let mut zip = ZipWriter::new(File::create(fixture.root.join("b.zip")).unwrap());
+        let manifest = json!({ "format": 2, "files": { name: {} } }).to_string();
+        for (name, text) in
+            [("manifest.json", manifest), ("scenario.yaml", format!("target: {{here: {here}}}")), (name, "x".into())]
+        {
+            zip.start_file(name, SimpleFileOptions::default()).unwrap();
+            zip.write_all(text.as_bytes()).unwrap();
+        }
+        zip.finish().unwrap();
+        assert!(fixture.unpack(&[]).unwrap_err().contains("outside the bundle"), "{name} {here}");
+        assert!(!fixture.root.join("escaped").exists());
+        let mut archive = Archive::open(&fixture.root.join("b.zip")).unwrap();
+        assert!(archive.read("manifest.json", 10).unwrap_err().to_string().contains("longer than 10 bytes"));
+    }
+}

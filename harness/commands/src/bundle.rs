@@ -1,0 +1,81 @@
+//! `duress bundle`: everything that a maintainer needs of a run or a finding, in one file.
+
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_bundle::{Bundle, Listed, Source};
+use duress_engine::Failure;
+use serde_json::json;
+
+use crate::console;
+use crate::frontend::engine;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress bundle duress-runs/atc/latest               a run: what happened, logs, report, ISSUE.md
+  duress bundle duress-runs/atc-hunt/latest          a hunt with its findings
+  duress bundle linearizable.repro.yaml -o bug.zip   a finding alone
+  duress replay bug.zip                              whoever has it sees the same
+
+What is in it, and what was masked, is listed. --dry-run lists only.";
+
+#[derive(Debug, Args)]
+pub(crate) struct BundleArgs {
+    /// A run's or a hunt's directory, or a *.repro.yaml file
+    from: PathBuf,
+    /// The file to be written [default: duress-NAME.zip]
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Say what would be in it, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Leave out the scripts, configuration and other files that the scenario refers to
+    #[arg(long)]
+    no_files: bool,
+    /// Print what is in it as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
+    let source = Source::open(engine(), &args.from)?;
+    let output = args.output.as_deref().unwrap_or(source.default_name()).to_owned();
+    let is_stdout = output.as_os_str() == "-";
+    if args.json && !args.dry_run && is_stdout {
+        return Err(Failure::Usage("--json and `-o -` both want the standard output; name a file by -o".into()));
+    }
+    let bundle = source.pack(engine(), &output, !args.no_files)?;
+    let listed = match (args.dry_run, is_stdout) {
+        (true, _) => bundle.write(&mut io::sink()),
+        (false, true) => bundle.write(&mut io::stdout()),
+        (false, false) => bundle.save(&output),
+    };
+    let listed = listed.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
+    if args.json {
+        let file = |file: &Listed| json!({ "name": file.name, "bytes": file.bytes, "masked": file.masked });
+        let files: Vec<_> = listed.iter().map(file).collect();
+        let written = (!args.dry_run).then(|| output.to_string_lossy());
+        let masked = bundle.masked();
+        console::json("bundle", Some(&bundle.scenario), json!({ "file": written, "files": files, "masked": masked }));
+    } else if args.dry_run {
+        print_listing(&bundle, &listed);
+        println!("nothing was written");
+    } else if !is_stdout {
+        print_listing(&bundle, &listed);
+        println!("{}: attach it, and begin with its ISSUE.md\nreplay: {}", output.display(), bundle.replay_command);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn print_listing(bundle: &Bundle, listed: &[Listed]) {
+    for Listed { name, bytes, masked } in listed {
+        let masked = if *masked > 0 { format!("  {masked} masked") } else { String::new() };
+        println!("{:>10.1} KiB  {name}{masked}", *bytes as f64 / 1024.0);
+    }
+    println!("\nmasked: {}", bundle.masked().join("; "));
+    for path in bundle.external_paths() {
+        println!("not included: {}", path.display());
+    }
+}

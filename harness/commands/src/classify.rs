@@ -1,0 +1,71 @@
+//! `duress classify`: where a configuration stands in CAP and PACELC, by measurement.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, scenario};
+use duress_validate::classify;
+use duress_validate::classify::{Classification, RUNS};
+use serde_json::json;
+
+use crate::args::ScenarioArgs;
+use crate::console;
+use crate::frontend::engine;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress classify --target paxos                                   PC/EC
+  duress classify --target paxos --set target.reads=local          PC/EL
+  duress classify --target primary-backup --set target.failover=timeout
+
+Simulated runs show it: one half of the nodes is cut off from the other, with clients on both sides, and
+then links are whole and slow. Exit codes: 0 measured; 254 the harness failed; 255 usage.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ClassifyArgs {
+    #[command(flatten)]
+    asked: ScenarioArgs,
+}
+
+pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
+    let Classification {
+        class,
+        available,
+        served: (reads, changes),
+        partition_violations,
+        round_trips: (read, change),
+        slow_link_violations,
+        scenario,
+    } = classify::classify(engine(), args.asked.scenario.as_deref(), &args.asked.options(None))?;
+    if args.asked.json {
+        let result = json!({
+            "class": class,
+            "runs": RUNS,
+            "cut": { "reads_served": reads, "changes_served": changes, "inconsistent_runs": partition_violations },
+            "whole": { "read_round_trips": read, "change_round_trips": change, "inconsistent_runs": slow_link_violations },
+        });
+        console::json("classify", Some(&scenario), result);
+        return Ok(ExitCode::SUCCESS);
+    }
+    println!("{}: {class}\n", scenario::describe_with(&scenario, "partitions, then slow links"));
+    let kept = match (available, slow_link_violations > 0) {
+        (true, _) => "availability",
+        (false, false) => "consistency",
+        // What it gives up it has given up before.
+        (false, true) => "consistency, as much as there is without one",
+    };
+    println!("If there is a partition: {kept}");
+    println!(
+        "  the clients that fared worst: {:.0} % of their reads and {:.0} % of their writes were served",
+        reads * 100.0,
+        changes * 100.0
+    );
+    println!(
+        "  {partition_violations} of {RUNS} runs were inconsistent\nElse: {}",
+        if slow_link_violations > 0 { "latency" } else { "consistency" }
+    );
+    println!(
+        "  a read takes {read:.1} round trips, a write {change:.1}\n  {slow_link_violations} of {RUNS} runs were inconsistent"
+    );
+    Ok(ExitCode::SUCCESS)
+}

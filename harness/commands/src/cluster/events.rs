@@ -1,0 +1,64 @@
+//! `duress events`: prints a cluster's faults, role changes and phases.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_core::history::{EventKind, Phase, Stage, jsonl};
+use duress_engine::Failure;
+use duress_operate::tail::Tail;
+use serde_json::json;
+
+use super::args::{FOLLOW_INTERVAL, Which};
+
+// Which run, and whether to go on.
+#[derive(Debug, Args)]
+pub(crate) struct EventsArgs {
+    /// Go on as more happens; Ctrl-C ends it
+    #[arg(long, short)]
+    follow: bool,
+    #[command(flatten)]
+    which: Which,
+}
+
+pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
+    let kept = args.which.cluster()?;
+    let mut tail = Tail::of(&kept.run()?.history())?;
+    loop {
+        let mut text = Vec::new();
+        tail.read_on(&mut text)?;
+        let events = text.split(|byte| *byte == b'\n').filter_map(|line| jsonl::event(line).ok());
+        let told: Vec<_> = events.filter_map(|event| Some((words(&event.kind)?, event))).collect();
+        if !told.is_empty() {
+            let events: Vec<_> = told.iter().map(|(_, event)| event).collect();
+            args.which.form.tell("events", json!({ "cluster": kept.name, "events": events }), || {
+                told.iter().for_each(|(words, event)| println!("{:>9}  {words}", event.time.to_string()));
+            })?;
+        }
+        if !args.follow || !kept.is_up() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        std::thread::sleep(FOLLOW_INTERVAL);
+    }
+}
+
+/// An event that is no operation, in words.
+fn words(event: &EventKind) -> Option<String> {
+    Some(match event {
+        EventKind::Fault(fault) => {
+            let word = if fault.stage == Stage::Start { "begins" } else { "is healed" };
+            format!("fault {} {word}: {}", fault.fault, fault.what)
+        }
+        EventKind::Evidence(evidence) => {
+            let word = if evidence.proven { "proven" } else { "NOT PROVEN" };
+            format!("fault {}: {word}: {}", evidence.fault, evidence.what)
+        }
+        EventKind::Observation(report) => {
+            let term = report.term.map_or(String::new(), |term| format!(" in term {term}"));
+            format!("{} is {}{term}", report.node, report.role.as_ref()?)
+        }
+        EventKind::Fact(fact) => format!("{}: {} {}", fact.node, fact.what, fact.value),
+        EventKind::Phase { phase: Phase::Main } => "it serves".into(),
+        EventKind::Phase { phase: Phase::Recovery } => "it goes down: everything is healed".into(),
+        _ => return None,
+    })
+}

@@ -1,0 +1,40 @@
+//! `duress exec`: runs a program on one of a cluster's hosts.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
+
+use clap::Args;
+use duress_engine::Failure;
+use duress_operate::protocol::Wanted;
+use serde_json::json;
+
+use super::args::Which;
+
+#[derive(Debug, Args)]
+pub(crate) struct ExecArgs {
+    /// On which host
+    node: String,
+    /// The program and its arguments, after `--`
+    #[arg(last = true, required = true, value_name = "CMD")]
+    command: Vec<String>,
+    #[command(flatten)]
+    which: Which,
+}
+
+/// Runs a program on a host, and ends as it did.
+pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
+    let wanted = Wanted::Execute { host: args.node.as_str().into(), command: args.command.clone() };
+    let (status, log): (i32, Vec<u8>) = args.which.cluster()?.want(&wanted)?;
+    let said =
+        std::fs::read(OsString::from_vec(log)).map_err(|e| Failure::infrastructure("what it said is lost", e))?;
+    let status = ExitStatus::from_raw(status);
+    let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
+    let object = json!({ "exit": code, "said": String::from_utf8_lossy(&said) });
+    args.which.form.tell("exec", object, || {
+        let _ = std::io::stdout().write_all(&said);
+    })?;
+    Ok(ExitCode::from(code as u8))
+}

@@ -1,0 +1,38 @@
+//! `duress load`: starts and stops a cluster's workload.
+
+use std::process::ExitCode;
+
+use clap::Subcommand;
+use duress_engine::Failure;
+use duress_operate::protocol::Wanted;
+use serde_json::json;
+
+use super::args::Which;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Load {
+    /// Have the scenario's clients work
+    Start {
+        /// Operations per second, all clients together [default: as many as go]
+        #[arg(long, value_name = "N", value_parser = rate)]
+        rate: Option<f64>,
+        #[command(flatten)]
+        which: Which,
+    },
+    /// Have them stop
+    Stop(Which),
+}
+
+fn rate(text: &str) -> Result<f64, String> {
+    let rate = text.parse().ok().filter(|rate: &f64| rate.is_finite() && *rate > 0.0 && *rate <= 1e6);
+    rate.ok_or_else(|| "a rate is a number above 0, at most a million".into())
+}
+
+pub(crate) fn load(asked: &Load) -> Result<ExitCode, Failure> {
+    let (which, rate, words) = match asked {
+        Load::Start { rate, which } => (which, Some(rate.unwrap_or(0.0)), "clients are at work"),
+        Load::Stop(which) => (which, None, "clients have stopped"),
+    };
+    which.cluster()?.want::<()>(&Wanted::Load { rate })?;
+    which.form.tell("load", json!({ "rate": rate }), || println!("{words}"))
+}

@@ -1,0 +1,70 @@
+//! `duress logs`: prints the logs of a cluster's nodes.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, scenario};
+use duress_operate::tail::Tail;
+use serde_json::json;
+
+use super::args::{FOLLOW_INTERVAL, Which};
+use crate::frontend::engine;
+
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    /// Only of this node
+    node: Option<String>,
+    /// Go on as more is logged; Ctrl-C ends it
+    #[arg(long, short)]
+    follow: bool,
+    /// Only what was logged in the last so long, such as 30s
+    #[arg(long, value_name = "DURATION")]
+    since: Option<String>,
+    /// Only the last so many lines of each
+    #[arg(long, value_name = "N")]
+    tail: Option<usize>,
+    #[command(flatten)]
+    which: Which,
+}
+
+pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
+    let kept = args.which.cluster()?;
+    let nodes = scenario::stored(engine(), &kept.run()?)?.node_names();
+    let wanted = nodes.iter().filter(|name| args.node.as_ref().is_none_or(|node| node == *name));
+    let path =
+        |name: &duress_core::history::Host| -> PathBuf { kept.directory.join("nodes").join(name.as_str()).join("log") };
+    let mut tails = wanted.map(|name| Ok((name, Tail::of(&path(name))?))).collect::<Result<Vec<_>, Failure>>()?;
+    if tails.is_empty() {
+        return Err(Failure::Usage(format!("there is no node {}", args.node.as_deref().unwrap_or_default())));
+    }
+    let (several, mut last) = (tails.len() > 1, args.tail);
+    let since = args.since.as_ref().map(|text| scenario::duration("--since", text)).transpose()?;
+    // Lines begin with their time, in UTC, so that they can be compared as texts.
+    let since = since.and_then(|since| std::time::SystemTime::now().checked_sub(since));
+    let since = since.map(|since| humantime::format_rfc3339_micros(since).to_string());
+    loop {
+        for (name, tail) in &mut tails {
+            let mut text = Vec::new();
+            tail.read_on(&mut text)?;
+            let text = String::from_utf8_lossy(&text);
+            let skipped = last.map_or(0, |most| text.lines().count().saturating_sub(most));
+            let late = |line: &&str| since.as_ref().is_none_or(|since| *line >= since.as_str());
+            let lines: Vec<&str> = text.lines().skip(skipped).filter(late).collect();
+            if lines.is_empty() {
+                continue;
+            }
+            let object = json!({ "cluster": kept.name, "node": name, "lines": lines });
+            args.which.form.tell("logs", object, || {
+                for line in &lines {
+                    if several { println!("{name}  {line}") } else { println!("{line}") }
+                }
+            })?;
+        }
+        last = None;
+        if !args.follow || !kept.is_up() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        std::thread::sleep(FOLLOW_INTERVAL);
+    }
+}

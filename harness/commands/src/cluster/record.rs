@@ -1,0 +1,37 @@
+//! `duress record`: prints a cluster's manual faults as a scenario.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, RunDir};
+use duress_operate::registry::Kept;
+use serde_json::json;
+
+use crate::frontend::engine;
+
+#[derive(Debug, Args)]
+pub(crate) struct RecordArgs {
+    /// The directory of a cluster's run [default: the cluster that is meant]
+    run: Option<PathBuf>,
+    /// Which cluster, by its name
+    #[arg(long, short = 'c', value_name = "NAME")]
+    cluster: Option<String>,
+    /// Print it inside a JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// Prints a scenario that does what was done by hand.
+pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
+    let directory = match &args.run {
+        Some(path) => RunDir::open(path).map_err(|e| Failure::Usage(format!("{} is no run: {e}", path.display())))?,
+        None => Kept::meant(args.cluster.as_deref())?.run()?,
+    };
+    let scenario = duress_operate::recording::to_scenario(engine(), &directory)?;
+    match args.json {
+        true => crate::console::json("record", Some(&scenario), json!({ "yaml": scenario.to_yaml() })),
+        false => print!("{}", scenario.to_yaml()),
+    }
+    Ok(ExitCode::SUCCESS)
+}

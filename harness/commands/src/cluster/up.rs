@@ -1,0 +1,134 @@
+//! `duress up`: starts a long-running cluster. The hidden `duress keep` is its daemon.
+
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, RunDir, exit, program, real, scenario};
+use duress_operate::daemon::Keeper;
+use duress_operate::registry::Kept;
+use duress_operate::{daemon, registry};
+use duress_report::terminal;
+use serde_json::json;
+
+use crate::args::ScenarioArgs;
+use crate::frontend::engine;
+use crate::{backends, console, options};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress up -d                                   five Paxos nodes, which stay up until `duress down`
+  duress up -d --name drill examples/atc-split-brain.yaml
+  duress up --target quorum --nodes 3            in the foreground; Ctrl-C ends it
+  duress kv put x 1 && duress fault add partition 'n1,n2 | n3,n4,n5' --for 10s && duress status
+
+It begins without faults and without clients at work: both are asked for by hand. Everything that
+happens is recorded, and judged when it goes down.";
+
+#[derive(Debug, Args)]
+pub(crate) struct UpArgs {
+    #[command(flatten)]
+    asked: ScenarioArgs,
+    /// What to call it [default: the scenario's name]
+    #[arg(long, value_parser = registry::name)]
+    name: Option<String>,
+    /// Where it is to be
+    #[arg(long, value_name = "WORLD", default_value = engine().default_backend(), value_parser = backends::real())]
+    world: String,
+    /// Return as soon as it serves, and keep it in the background
+    #[arg(long, short)]
+    detach: bool,
+    /// Say what would be started, and start nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Don't ask before processes are started on other machines
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// Asks a person, where there is one, before a cluster is kept beyond this machine.
+fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
+    let Some(beyond) = beyond.filter(|_| !yes) else { return Ok(()) };
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::Usage(format!("this {beyond}; say --yes if it may")));
+    }
+    eprint!("This {beyond}, until `{} down`. Go on? [y/N] ", program::name());
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(|e| Failure::infrastructure("can't read the answer", e))?;
+    if answer.trim().to_lowercase().starts_with('y') {
+        Ok(())
+    } else {
+        Err(Failure::Usage("nothing was started".into()))
+    }
+}
+
+// For whoever keeps a cluster in the background.
+#[derive(Debug, Args)]
+pub(crate) struct KeepArgs {
+    #[arg(long)]
+    run: PathBuf,
+    #[arg(long)]
+    name: String,
+    #[arg(long)]
+    world: String,
+}
+
+pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
+    let mut scenario = options::scenario(&args.asked, None)?;
+    daemon::make_interactive(&mut scenario);
+    let name = args.name.clone().map_or_else(|| registry::name(&scenario.name).map_err(Failure::Usage), Ok)?;
+    let told = json!({ "name": name });
+    if let Some(there) = Kept::named(&name)? {
+        if there.is_up() && there.scenario != scenario.name {
+            let message = format!("{name} is up already, of {}; choose another --name", there.scenario);
+            return Err(Failure::Usage(message));
+        }
+        if there.is_up() {
+            if args.asked.json {
+                console::json("up", Some(&scenario), told)
+            } else {
+                println!("{name} is up already")
+            }
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
+    let backend = real::backend(engine(), &args.world)?;
+    real::check(engine(), backend, &scenario)?;
+    let words = scenario::describe_with(&scenario, "faults by hand");
+    if args.dry_run {
+        println!("would start {name}: {words}");
+        return Ok(ExitCode::SUCCESS);
+    }
+    agreed(backend.beyond(&scenario.hosts), args.yes)?;
+    let directory = daemon::create_run(engine(), &scenario, &args.asked.out)?;
+    if !args.asked.json {
+        println!("{words}\nkept in {}", directory.path().display());
+    }
+    if !args.detach {
+        println!("{name} goes down with Ctrl-C or `{} down`", program::name());
+        return keep(&directory, &name, &args.world, Keeper::Foreground { quiet: args.asked.json });
+    }
+    daemon::start(engine(), &directory, &name, &args.world)?;
+    if args.asked.json {
+        console::json("up", Some(&scenario), told);
+    } else {
+        println!("{name} serves; `{} down` ends it", program::name());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Keeps a cluster in the background.
+pub(crate) fn kept(args: &KeepArgs) -> Result<ExitCode, Failure> {
+    let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("there is no such run", e))?;
+    // Whoever started this may log out.
+    let _ = nix::unistd::setsid();
+    keep(&directory, &args.name, &args.world, Keeper::Background)
+}
+
+/// Runs the cluster until it is stopped, and prints its verdict.
+fn keep(directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<ExitCode, Failure> {
+    let judged = daemon::keep(engine(), directory, name, world, keeper)?;
+    print!("{}", terminal::summary(&judged.results, &judged.facts, None, console::options()));
+    Ok(exit::of(daemon::shutdown_verdict(&judged.results)))
+}

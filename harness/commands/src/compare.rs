@@ -1,0 +1,83 @@
+//! `duress compare`: two configurations under the same seeds: what each promises, costs and loses.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, assemble, scenario};
+use duress_hunt::statistics;
+use duress_scenario::Scenario;
+use duress_validate::compare;
+use duress_validate::compare::{Comparison, Difference};
+use serde_json::json;
+use tabled::builder::Builder;
+use tabled::settings::Style;
+
+use crate::args::ScenarioArgs;
+use crate::frontend::engine;
+use crate::{console, options};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress compare --target primary-backup --with target.replication=async
+  duress compare --target quorum --nodes 3 --with target.read_quorum=1 --with target.write_quorum=3
+  duress compare examples/paxos-crashes.yaml examples/quorum-r2w2.yaml
+
+A is the scenario of the options; B is the other file, or A with what --with changes. Both are simulated
+with the same seeds, so that chance is the same for both. What differs by less than its bound may not
+differ. Exit codes: 0 compared; 254 the harness failed; 255 usage or configuration error.";
+
+#[derive(Debug, Args)]
+pub(crate) struct CompareArgs {
+    #[command(flatten)]
+    asked: ScenarioArgs,
+    /// The other scenario file
+    other: Option<PathBuf>,
+    /// Change one key for the other one, such as target.replication=async; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    with: Vec<String>,
+    /// How many runs each has
+    #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u16).range(2..))]
+    runs: u16,
+}
+
+pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
+    if args.other.is_none() && args.with.is_empty() {
+        return Err(Failure::Usage("say what is different: --with KEY=VALUE, or a second scenario file".into()));
+    }
+    let one = options::scenario(&args.asked, None)?;
+    let set = args.asked.set.iter().chain(&args.with).cloned().collect();
+    let scenario = args.other.clone().or_else(|| args.asked.scenario.clone());
+    let other = options::scenario(&ScenarioArgs { scenario, set, seed: one.seed, ..args.asked.clone() }, None)?;
+    [&one, &other].into_iter().try_for_each(|scenario| assemble::can_be_simulated(engine(), scenario))?;
+    if !args.asked.json {
+        for (name, scenario) in [("A", &one), ("B", &other)] {
+            println!("{name}  {}\n   promises: {}", scenario::describe(scenario), scenario.target.facts().promises);
+        }
+        println!("\n{} runs of each …", args.runs);
+    }
+    let Comparison { metrics, violations: [a, b] } = compare::compare(engine(), &one, &other, args.runs);
+    let mut builder = Builder::default();
+    builder.push_record(["", "A", "B", "B - A"]);
+    let mut figures = Vec::new();
+    for Difference { name, unit, a, b, difference: apart, bound } in metrics {
+        let words = |value: f64| format!("{value:.1} {unit}").trim_end().to_owned();
+        let difference = if apart.abs() > bound { format!("{apart:+.1} ± {bound:.1}") } else { "none seen".into() };
+        builder.push_record([name.to_owned(), words(a), words(b), difference]);
+        figures.push(json!({ "name": name, "unit": unit, "a": a, "b": b, "difference": apart, "bound": bound }));
+    }
+    let runs = u64::from(args.runs);
+    let share = |violations: u64| format!("{violations} of {runs}");
+    builder.push_record(["runs that broke a promise".to_owned(), share(a), share(b), String::new()]);
+    if args.asked.json {
+        let side = |scenario: &Scenario, violations: u64| json!({ "what": scenario::describe(scenario), "promises": scenario.target.facts().promises, "broke": violations });
+        let result = json!({ "runs": runs, "a": side(&one, a), "b": side(&other, b), "figures": figures });
+        console::json("compare", Some(&one), result);
+        return Ok(ExitCode::SUCCESS);
+    }
+    println!("\n{}", builder.build().with(Style::sharp()));
+    for (name, violations) in [("A", a), ("B", b)] {
+        println!("{name}: {}", statistics::in_words(violations, runs));
+    }
+    Ok(ExitCode::SUCCESS)
+}

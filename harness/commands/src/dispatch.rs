@@ -1,0 +1,107 @@
+//! The entry point: parses the arguments, runs the subcommand and reports its error.
+
+use std::process::ExitCode;
+
+use duress_engine::{Registry, exit};
+use duress_fault::Kind;
+
+use crate::cli::{Colour, Command};
+use crate::{
+    bundle, check, classify, cleanup, cli, clock, cluster, compare, conform, console, controller, convert, diagram,
+    doctor, explain, frontend, generate, hunt, init, internal, list, maelstrom, model, replay, report_files, run,
+    schedule, serve, suite, validate,
+};
+
+/// Runs the command line of this process with the plugins in `registry`, and returns the exit code.
+///
+/// `pages` holds the name and the text of each documentation page, for `explain`.
+pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)]) -> ExitCode {
+    frontend::install(registry);
+    let parsed = cli::parse();
+    if parsed.as_ref().is_err_and(clap::Error::use_stderr) {
+        report_files::discard_stale();
+    }
+    let cli = match parsed {
+        Ok(cli) => cli,
+        // Help and version are no errors; everything else is a usage error, and not clap's 2, which means
+        // "unknown" here.
+        Err(error) if error.use_stderr() && console::wants_json() => {
+            let text = error.render().to_string();
+            console::error("usage", exit::USAGE, &text.trim_start_matches("error: ").trim_end());
+            return ExitCode::from(exit::USAGE);
+        }
+        Err(error) => {
+            let _ = error.print();
+            return ExitCode::from(if error.use_stderr() { exit::USAGE } else { 0 });
+        }
+    };
+    match cli.color {
+        Colour::Auto => {}
+        chosen => console::colour(chosen == Colour::Always),
+    }
+    let result = match &cli.command {
+        Command::Run(args) => run::run(args),
+        Command::Hunt(args) => hunt::hunt(args),
+        Command::Serve(args) => serve::serve(args),
+        Command::Suite(args) => suite::suite(args),
+        Command::Validate(args) => validate::validate(args),
+        Command::Compare(args) => compare::compare(args),
+        Command::Classify(args) => classify::classify(args),
+        Command::Schedule(args) => schedule::schedule(args),
+        Command::Diagram(args) => diagram::diagram(args),
+        Command::Replay(args) => replay::replay(args),
+        Command::Bundle(args) => bundle::bundle(args),
+        Command::Model(args) => model::model(args),
+        Command::Conform(args) => conform::conform(args),
+        Command::Check(args) => check::check(args),
+        Command::Reduce(args) => check::reduce::reduce(args),
+        Command::Convert(args) => convert::convert(args),
+        Command::Generate(args) => generate::generate(args),
+        Command::Clock(args) => clock::run(args),
+        Command::Init(args) => init::init(args),
+        Command::Up(args) => cluster::up::up(args),
+        Command::Down(args) => cluster::down::down(args),
+        Command::Ps(form) => cluster::ps::ps(form),
+        Command::Context(asked) => cluster::context::context(asked),
+        Command::Status(args) => cluster::status::status(args),
+        Command::Top(which) => cluster::status::top(which),
+        Command::Events(args) => cluster::events::events(args),
+        Command::Logs(args) => cluster::logs::logs(args),
+        Command::Record(args) => cluster::record::record(args),
+        Command::Kv(asked) => cluster::kv::kv(asked),
+        Command::Lock(asked) => cluster::lock::lock(asked),
+        Command::Load(asked) => cluster::load::load(asked),
+        Command::Exec(args) => cluster::exec::exec(args),
+        Command::Fault(asked) => cluster::fault::faults(asked),
+        Command::Heal(args) => cluster::heal::heal(args),
+        Command::Kill(hit) => cluster::fault::hit(Kind::Crash, hit),
+        Command::Pause(hit) => cluster::fault::hit(Kind::Pause, hit),
+        Command::Power(hit) => cluster::fault::hit(Kind::PowerLoss, hit),
+        Command::Restart(node) => cluster::heal::help(&[Kind::Crash, Kind::PowerLoss], node),
+        Command::Leave(args) => cluster::fault::leave(args),
+        Command::Join(node) => cluster::heal::help(&[Kind::Crash], node),
+        Command::Resume(node) => cluster::heal::help(&[Kind::Pause], node),
+        Command::Completions { shell } => cli::completions(*shell),
+        Command::Man { directory } => cli::manual(directory),
+        Command::Keep(args) => cluster::up::kept(args),
+        Command::Maelstrom(args) => maelstrom::maelstrom(args),
+        Command::List(args) => list::list(args),
+        Command::Explain(args) => explain::explain(args, pages),
+        Command::Doctor(args) => doctor::doctor(args),
+        Command::Cleanup(args) => cleanup::run(args),
+        Command::TellTime => internal::tell_time(),
+        Command::Agent(args) => internal::agent(args),
+        Command::Machine => internal::machine(),
+        Command::Node(args) => internal::node(args),
+        Command::Client(args) => internal::client(args),
+        Command::Attend(args) => internal::attend(args),
+        Command::Contained(args) => internal::contained(args),
+        Command::Clients(args) => internal::clients(args),
+        Command::Inside(args) => controller::inside(args),
+    };
+    report_files::finish(&result);
+    console::finish(result.unwrap_or_else(|failure| {
+        console::failure(&failure);
+        failure.code()
+    }))
+}

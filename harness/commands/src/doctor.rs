@@ -1,0 +1,143 @@
+//! `duress doctor`: says what this machine can do, by trying it, and what to do where it can't; and the same
+//! of a scenario, part by part, or of a client program alone.
+
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_doctor::{Check, State, client, host, scenario};
+use duress_engine::Failure;
+use duress_report::terminal;
+use tabled::builder::Builder;
+
+use crate::frontend::engine;
+use crate::{backends, console};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress doctor              a table, on a terminal
+  duress doctor kv.yaml      does each part of this scenario work? nodes, client, roles, faults
+  duress doctor --world docker       do containers work, and each sort of fault in them?
+  duress doctor --client python3 client.py {address}      does this client keep to the protocol?
+  duress doctor --at 10.0.0.7 --client ./client {address}  and with the server that runs there?
+  duress doctor --json | jq '.checks[] | select(.state != \"ok\")'
+
+Everything is tried, in namespaces and files that are gone afterwards, not guessed from settings.
+What is lacking keeps `duress run` from working; without what is optional only some faults, or
+some comforts, are missing.
+
+Exit codes: 0 everything that `duress run` needs is there; 254 something is lacking.";
+
+#[derive(Debug, Args)]
+pub(crate) struct DoctorArgs {
+    /// A scenario whose parts are to be proven, each alone; the machine unless it is given
+    pub(crate) scenario: Option<PathBuf>,
+    /// A client program that speaks JSON lines, to be tried alone: its command, with {address} for whom it asks
+    #[arg(long, value_name = "COMMAND", num_args = 1.., allow_hyphen_values = true, conflicts_with = "scenario")]
+    pub(crate) client: Vec<String>,
+    /// Where a server is that the client can ask
+    #[arg(long, value_name = "ADDRESS", requires = "client")]
+    pub(crate) at: Option<String>,
+    /// In which world: nodes are started there, and faults of each sort tried on them
+    #[arg(long, value_name = "WORLD", value_parser = backends::real(), conflicts_with = "client")]
+    pub(crate) world: Option<String>,
+    /// Change one key of what is tried, such as target.nodes=3; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "client")]
+    pub(crate) set: Vec<String>,
+    /// Print what was found as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Where runs are to be kept: that disk's syncs are measured
+    #[arg(long, value_name = "DIR", default_value = "duress-runs")]
+    pub(crate) out: PathBuf,
+}
+
+pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
+    let options = scenario::Options {
+        file: args.scenario.as_deref(),
+        set: &args.set,
+        world: args.world.as_deref(),
+        out: &args.out,
+    };
+    let (checks, what) = match &args.scenario {
+        Some(file) => (scenario::all(engine(), &options)?, format!("{} doesn't work yet", file.display())),
+        None if args.world.is_some() => {
+            (scenario::all(engine(), &options)?, "clusters don't work there yet".to_string())
+        }
+        None if !args.client.is_empty() => {
+            (client::all(&args.client, args.at.as_deref()), "this client doesn't keep to the protocol yet".to_string())
+        }
+        None => (host::all(&args.out), "this machine can't run clusters yet".to_string()),
+    };
+    let lacking = checks.iter().filter(|check| check.state == State::Lacking).count();
+    if args.json {
+        console::json("doctor", None, serde_json::json!({ "ok": lacking == 0, "checks": checks }));
+    } else if std::io::stdout().is_terminal() {
+        println!("{}", table(&checks));
+    } else {
+        print!("{}", plain(&checks));
+    }
+    match lacking {
+        0 => Ok(ExitCode::SUCCESS),
+        1 => Err(Failure::Infrastructure(format!("{what}: one thing is lacking"))),
+        n => Err(Failure::Infrastructure(format!("{what}: {n} things are lacking"))),
+    }
+}
+
+/// For a person.
+fn table(checks: &[Check]) -> String {
+    let mut builder = Builder::default();
+    builder.push_record(["", "what", "needed for", "found, and what to do about it"]);
+    for check in checks {
+        let fix = if check.fix.is_empty() { String::new() } else { format!("\n{}", check.fix) };
+        let found = format!("{}{fix}", check.found);
+        builder.push_record([check.state.name(), &check.name, &check.needed_for, &found]);
+    }
+    terminal::drawn(builder, console::options())
+}
+
+/// For a log: a line for each thing, and one for what to do about it.
+fn plain(checks: &[Check]) -> String {
+    let mut text = String::new();
+    for Check { name, state, needed_for, found, fix } in checks {
+        let found = if found.is_empty() { String::new() } else { format!(": {found}") };
+        match state {
+            State::Ok => text += &format!("{:<8} {name}{found}\n", state.name()),
+            _ => text += &format!("{:<8} {name}{found} (needed for {needed_for})\n", state.name()),
+        }
+        if !fix.is_empty() {
+            let end = if fix.ends_with(['.', '?']) { "" } else { "." };
+            text += &format!("         {fix}{end}\n");
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_lacking_is_shown_with_its_fix() {
+        let check = |state, texts: [&str; 4]| {
+            let [name, needed_for, found, fix] = texts.map(String::from);
+            Check { name, state, needed_for, found, fix }
+        };
+        let checks = [
+            check(State::Ok, ["veth pairs", "every run", "made one", ""]),
+            check(State::Lacking, ["namespaces", "every run", "refused", "Run it as root"]),
+            check(State::Optional, ["tshark", "reading captures", "not found", "apt install tshark"]),
+        ];
+        assert_eq!(
+            plain(&checks),
+            "ok       veth pairs: made one\n\
+             LACKING  namespaces: refused (needed for every run)\n         Run it as root.\n\
+             optional tshark: not found (needed for reading captures)\n         apt install tshark.\n"
+        );
+        let table = table(&checks);
+        for word in ["LACKING", "optional", "Run it as root", "reading captures", "made one"] {
+            assert!(table.contains(word), "no {word} in\n{table}");
+        }
+    }
+}

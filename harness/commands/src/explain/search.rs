@@ -1,0 +1,141 @@
+//! Finds the page or section of the documentation that explains a topic.
+
+use duress_engine::program;
+
+use crate::list;
+
+/// The name and the Markdown text of each page.
+pub(super) type Pages = &'static [(&'static str, &'static str)];
+
+/// The page of all options.
+const OPTIONS: &str = "reference";
+
+/// The name of the best page for a lowercase `topic`, and the text to show.
+pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
+    let entry = || listed(pages, topic);
+    let found =
+        exact(pages, topic).or_else(entry).or_else(|| find(pages, topic).map(|(page, text)| (page, text.to_owned())));
+    let (page, mut text) = found?;
+    // What can be said of a system is on a page of its own.
+    let options =
+        pages.iter().filter(|(name, _)| *name == OPTIONS && page != OPTIONS).flat_map(|(_, text)| parts(text));
+    if let Some((_, part)) = options.into_iter().find(|(heading, _)| *heading == topic) {
+        text = format!("{}\n\n{part}", text.trim_end());
+    }
+    // Who reads it here doesn't change it.
+    let text = match text.split_once("-->\n") {
+        Some((comment, rest)) if comment.starts_with("<!--") => rest.trim_start(),
+        _ => &text,
+    };
+    Some((page, text.to_owned()))
+}
+
+pub(super) fn title(text: &str) -> &str {
+    text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default()
+}
+
+/// A page by its name, or a part by its whole heading.
+fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
+    if let Some((page, text)) = pages.iter().find(|(name, _)| *name == topic) {
+        return Some((page, (*text).to_owned()));
+    }
+    let is = |heading: &str| heading.to_lowercase().replace('`', "") == topic;
+    let part = |(page, text): &(&'static str, &'static str)| {
+        parts(text).into_iter().find(|(heading, _)| is(heading)).map(|(_, part)| (*page, part.to_owned()))
+    };
+    // What can be said of a system comes after what it does.
+    pages.iter().filter(|(name, _)| *name != OPTIONS).find_map(part)
+}
+
+/// What `list` says of a name, with the row of a table that is about it.
+fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
+    let about = list::about(topic)?;
+    let first = |line: &str| line.strip_prefix('|')?.split('|').next().map(|cell| cell.trim().replace('`', ""));
+    let row = |(page, text): &(&'static str, &'static str)| {
+        let row = text.lines().find(|line| first(line).as_deref() == Some(topic))?;
+        let cells: Vec<&str> = row.trim_matches('|').split(" | ").skip(1).map(str::trim).collect();
+        Some((*page, cells.join("\n\n")))
+    };
+    // Lists of everything say little of each.
+    let tables =
+        pages.iter().filter(|(name, text)| ![OPTIONS, "bugs"].contains(name) && !text.starts_with("# Faults\n"));
+    // Each page begins with what its things do.
+    let (page, more) = tables.filter_map(row).next().unwrap_or(("checkers", String::new()));
+    let more = if more.is_empty() { more } else { format!("\n\n{more}") };
+    Some((page, format!("# {topic}\n\n{about}{more}\n\nMore: {} explain {page}", program::name())))
+}
+
+/// A page by its name, or the part of a page whose heading has these words.
+fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
+    if let Some(page) = pages.iter().find(|(name, _)| *name == topic) {
+        return Some(*page);
+    }
+    let plain = |text: &str| text.to_lowercase().replace(['-', '`', '*'], " ");
+    let (words, topic) = (plain(topic), topic.replace(' ', "-"));
+    let parts: Vec<_> =
+        pages.iter().flat_map(|(name, text)| parts(text).into_iter().map(move |part| (*name, part))).collect();
+    let fits = |text: &str| plain(text).contains(&words) || text.to_lowercase().contains(&topic);
+    // The shortest heading is most about it; without one, the shortest part that names it.
+    let about = |(page, (heading, _)): &&(&str, (&str, &str))| (heading.len(), *page == OPTIONS);
+    let named = parts.iter().filter(|(_, (heading, _))| fits(heading)).min_by_key(about);
+    let told = || parts.iter().filter(|(_, (_, part))| fits(part)).min_by_key(|(_, (_, part))| part.len());
+    named.or_else(told).map(|(name, (_, part))| (*name, *part))
+}
+
+/// The parts of a page, each with its heading, up to the next heading of the same or a higher level.
+fn parts(text: &'static str) -> Vec<(&'static str, &'static str)> {
+    let mut headings: Vec<(usize, usize)> = Vec::new();
+    let (mut at, mut code) = (0, false);
+    for line in text.split_inclusive('\n') {
+        code ^= line.starts_with("```");
+        let level = line.bytes().take_while(|byte| *byte == b'#').count();
+        if !code && (1..=4).contains(&level) && line[level..].starts_with(' ') {
+            headings.push((at, level));
+        }
+        at += line.len();
+    }
+    let part = |(number, (start, level)): (usize, &(usize, usize))| {
+        let end = headings[number + 1..].iter().find(|(_, next)| next <= level).map_or(text.len(), |(at, _)| *at);
+        let part = &text[*start..end];
+        (part.lines().next().unwrap_or_default().trim_start_matches('#').trim(), part)
+    };
+    headings.iter().enumerate().map(part).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads the pages at run time, so that editing one does not rebuild these tests.
+    fn read_pages() -> Pages {
+        let mut pages = Vec::new();
+        for folder in ["", "faults"] {
+            let entries = std::fs::read_dir(format!("{}/../../docs/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+            let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+            files.sort();
+            for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "md")) {
+                let name = file.file_stem().unwrap().to_str().unwrap().replace("README", folder);
+                pages.push((&*name.leak(), &*std::fs::read_to_string(file).unwrap().leak()));
+            }
+        }
+        pages.retain(|(name, _)| !["", "SUMMARY"].contains(name));
+        pages.leak()
+    }
+
+    #[test]
+    fn pages_have_names_and_parts_are_found_by_their_headings() {
+        let pages = read_pages();
+        assert!(pages.len() > 15 && pages.iter().all(|(_, text)| !title(text).is_empty()));
+        assert!(find(pages, "checkers").unwrap().1.contains("# Checkers"));
+        assert!(find(pages, "disks").is_some() && find(pages, "faults").is_some());
+        let part = find(pages, "exit codes").unwrap().1;
+        assert!(part.starts_with("## Exit codes") && part.contains("254"), "{part}");
+        assert!(find(pages, "split-brain").unwrap().1.to_lowercase().contains("split-brain"), "it has no heading");
+        assert_eq!(find(pages, "ring").unwrap().0, "targets");
+        assert!(find(pages, "no such thing at all").is_none());
+        for fault in ["partition", "crash", "power-loss", "suspend"] {
+            let (_, text) = listed(pages, fault).unwrap();
+            assert!(text.starts_with(&format!("# {fault}")) && text.lines().count() > 6, "{text}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The report files that a command was asked to write: JUnit, SARIF, Markdown, HTML and Perfetto traces.
+//!
+//! A CI system reads those files whatever happens to the command. So that it never finds the passing report of an earlier
+//! command, [`begin`] replaces them with an "unfinished" report before any work starts. That also covers SIGKILL.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::io::{Read, Write};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use duress_checker_api::{Class, Verdict};
+use duress_engine::{Failure, exit, program};
+use duress_report::ci;
+use duress_report::ci::{Promise, Told};
+
+use crate::args::ReportArgs;
+
+/// The state of this process's report files.
+enum State {
+    Untouched,
+    /// These files hold the "unfinished" report.
+    Pending(ReportArgs),
+    Written,
+}
+
+fn state() -> MutexGuard<'static, State> {
+    static STATE: Mutex<State> = Mutex::new(State::Untouched);
+    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Marks the CI reports as unfinished, and empties `other`, a file in a format that cannot say so.
+pub(crate) fn begin(args: &ReportArgs, other: Option<&Path>) {
+    write_unfinished(args, Vec::new(), other);
+}
+
+/// Rewrites the CI reports with the results so far, still marked as unfinished, so that SIGKILL loses none of them.
+pub(crate) fn progress(args: &ReportArgs, finished: Vec<Told>) {
+    write_unfinished(args, finished, None);
+}
+
+fn write_unfinished(args: &ReportArgs, mut told: Vec<Told>, other: Option<&Path>) {
+    // A pipe or a device keeps no old report, and its reader expects exactly one.
+    let is_stored = |path: &Path| {
+        !path.starts_with("/dev/fd")
+            && !matches!(path.to_str(), Some("/dev/stdout" | "/dev/stderr"))
+            && !path.metadata().is_ok_and(|found| !found.is_file())
+    };
+    let summary = "The command has not finished: it is still running, or it was interrupted or killed.";
+    told.push(whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary));
+    let emptied = other.filter(|path| path.is_file()).map(|path| (path, String::new()));
+    for (path, text) in render(args, &told).into_iter().chain(emptied).filter(|(path, _)| is_stored(path)) {
+        if write(path, &text, false).is_err() {
+            // The final write reports the error.
+            let _ = std::fs::remove_file(path);
+        }
+    }
+    *state() = State::Pending(args.clone());
+}
+
+/// Writes the CI reports. Returns whether all were written; errors are printed.
+pub(crate) fn publish(args: &ReportArgs, told: &[Told]) -> bool {
+    *state() = State::Written;
+    let failed = render(args, told).into_iter().filter(|(path, text)| !succeeded(path, write(path, text, false)));
+    failed.count() == 0
+}
+
+/// Completes the CI reports of a command that has not published any, from its exit code or its error.
+pub(crate) fn finish(result: &Result<ExitCode, Failure>) {
+    let state = std::mem::replace(&mut *state(), State::Written);
+    let args = match state {
+        State::Pending(args) => args,
+        State::Untouched if result.is_err() => return discard_stale(),
+        State::Untouched | State::Written => return,
+    };
+    let told = match result {
+        Ok(code) if *code == exit::of(Verdict::Valid) => whole_command(Verdict::Valid, None, "The command passed."),
+        Ok(code) if *code == exit::of(Verdict::Invalid) => {
+            whole_command(Verdict::Invalid, Some(Class::Bug), "The command found a violation; see its output.")
+        }
+        Ok(_) => whole_command(Verdict::Unknown, Some(Class::Inconclusive), "The command reached no verdict."),
+        Err(Failure::Interrupted(why)) => whole_command(Verdict::Unknown, Some(Class::Inconclusive), why),
+        Err(failure) => whole_command(Verdict::Unknown, Some(Class::Infrastructure), &failure.to_string()),
+    };
+    publish(&args, &[told]);
+}
+
+/// Empties the old reports that a rejected command line names. Such a line may name the wrong file by mistake, so only
+/// files that are recognisably reports are touched.
+pub(crate) fn discard_stale() {
+    const MARKS: [(&str, &[&str]); 5] = [
+        ("--junit", &["<testsuites name=\"duress\""]),
+        ("--sarif", &["json.schemastore.org/sarif"]),
+        ("--markdown", &["## Duress: ", "### ✅ ", "### ❔ ", "### ❌ "]),
+        ("--html", &["<title>valid: ", "<title>unknown: ", "<title>invalid: "]),
+        ("--perfetto", &["\"traceEvents\""]),
+    ];
+    let words: Vec<OsString> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
+    for (at, word) in words.iter().enumerate() {
+        for (flag, marks) in MARKS {
+            let path = match word.as_bytes().strip_prefix(flag.as_bytes()) {
+                Some([]) => words.get(at + 1).map(PathBuf::from),
+                Some([b'=', path @ ..]) => Some(OsString::from_vec(path.to_vec()).into()),
+                _ => None,
+            };
+            if let Some(path) = path.filter(|path| path.is_file() && starts_with_any(path, marks)) {
+                succeeded(&path, write(&path, "", false));
+            }
+        }
+    }
+}
+
+/// Whether one of `marks` occurs in the first kilobyte of a file.
+fn starts_with_any(path: &Path, marks: &[&str]) -> bool {
+    let mut head = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(1024).read_to_end(&mut head));
+    read.is_ok() && marks.iter().any(|mark| String::from_utf8_lossy(&head).contains(mark))
+}
+
+/// A report with one test case that stands for the whole command.
+fn whole_command(verdict: Verdict, class: Option<Class>, summary: &str) -> Told {
+    let promise = Promise { name: "finished".into(), verdict, class, summary: summary.into(), explanation: Vec::new() };
+    let name = program::name().to_string();
+    Told { file: name.clone(), name, words: summary.into(), promises: vec![promise], ..Told::default() }
+}
+
+/// The path and the text of each CI report that was asked for.
+fn render<'a>(args: &'a ReportArgs, told: &[Told]) -> Vec<(&'a Path, String)> {
+    let junit = args.junit.as_deref().map(|path| (path, ci::junit(told)));
+    let sarif = args.sarif.as_deref().map(|path| (path, format!("{:#}\n", ci::sarif(told, env!("CARGO_PKG_VERSION")))));
+    let markdown = args.markdown.as_deref().map(|path| (path, ci::markdown(told)));
+    [junit, sarif, markdown].into_iter().flatten().collect()
+}
+
+/// Writes or appends to a file, and creates its folder if necessary.
+pub(crate) fn write(path: &Path, text: &str, append: bool) -> io::Result<()> {
+    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
+        std::fs::create_dir_all(folder)?;
+    }
+    let mut file = File::options().create(true).write(true).append(append).truncate(!append).open(path)?;
+    file.write_all(text.as_bytes())
+}
+
+/// Prints the error of writing to `path`, if there is one, and returns whether there was none.
+pub(crate) fn succeeded(path: &Path, written: io::Result<()>) -> bool {
+    written.inspect_err(|error| eprintln!("{}: can't write {}: {error}", program::name(), path.display())).is_ok()
+}
+
+/// The exit code of a verdict. A file that could not be written fails a valid run, but never hides another verdict.
+pub(crate) fn exit_code(verdict: Verdict, all_written: bool) -> ExitCode {
+    match verdict {
+        Verdict::Valid if !all_written => Failure::Infrastructure(String::new()).code(),
+        _ => exit::of(verdict),
+    }
+}

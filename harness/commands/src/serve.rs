@@ -1,0 +1,61 @@
+//! `duress serve`: shows stored runs in a browser.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use duress_engine::{Failure, scenario};
+use duress_web::{Limits, Options};
+
+use crate::check::input::size;
+use crate::console;
+use crate::frontend::engine;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  duress serve                                    http://127.0.0.1:8080: the runs in duress-runs
+  duress serve /srv/runs --listen 0.0.0.0:8080    for others; prints an address with a token
+  duress serve --keep-for 30d --keep-size 20GiB   removes older runs, those that failed last
+
+Ctrl-C ends it. Runs that it has started go on.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ServeArgs {
+    /// Where runs are kept
+    #[arg(default_value = "duress-runs")]
+    directory: PathBuf,
+    /// Where to listen
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8080")]
+    listen: SocketAddr,
+    /// Remove runs that are older, now and every hour; those that failed stay ten times as long
+    #[arg(long, value_name = "DURATION")]
+    keep_for: Option<String>,
+    /// Keep at most so many runs; those that passed go first, then the oldest
+    #[arg(long, value_name = "N")]
+    keep_runs: Option<usize>,
+    /// Keep at most so much, such as 20GiB
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    keep_size: Option<u64>,
+    /// Let "run again" start the programs that a stored scenario names, and let bundles include its files
+    #[arg(long)]
+    allow_programs: bool,
+    /// Say where it listens as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
+    let limits = Limits {
+        age: args.keep_for.as_ref().map(|text| scenario::duration("--keep-for", text)).transpose()?,
+        runs: args.keep_runs,
+        bytes: args.keep_size,
+    };
+    let options =
+        Options { directory: args.directory.clone(), listen: args.listen, limits, allow_programs: args.allow_programs };
+    duress_web::serve(engine(), &options, &|url| match args.json {
+        true => console::json("serve", None, serde_json::json!({ "url": url })),
+        false => println!("{url} has the runs of {}; Ctrl-C ends it", args.directory.display()),
+    })?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,242 @@
+//! Renders the analysis of a configuration file as text, as JSON and for CI reports.
+
+use std::path::Path;
+
+use duress_artifacts::ci::from_here;
+use duress_checker_api::{Class, Verdict};
+use duress_configs::{Analysis, Finding, Guarantee, Impact, Setting, Status};
+use duress_report::ci::{Promise, Told};
+use serde_json::{Value, json};
+
+/// The limit on the unexamined settings that the text lists. JSON has all of them.
+const MAX_LISTED_SETTINGS: usize = 200;
+
+/// An analysis together with the guarantees that decide its verdict.
+pub(super) struct Outcome<'a> {
+    path: &'a Path,
+    analysis: &'a Analysis,
+    required: Vec<Guarantee>,
+    pub(super) verdict: Verdict,
+}
+
+impl<'a> Outcome<'a> {
+    /// An empty `selected` stands for the default guarantees.
+    pub(super) fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> Outcome<'a> {
+        let selected = if selected.is_empty() { &analysis.default_guarantees } else { selected };
+        let required: Vec<_> = Guarantee::ALL.into_iter().filter(|guarantee| selected.contains(guarantee)).collect();
+        let worst = required.iter().map(|guarantee| analysis.status(*guarantee)).max().unwrap_or(Status::Undetermined);
+        let verdict = if analysis.rejected() { Verdict::Invalid } else { verdict_of(worst) };
+        Outcome { path, analysis, required, verdict }
+    }
+
+    /// The required guarantees that have this status, as in "durability and failover".
+    fn required_with(&self, status: Status) -> String {
+        let matching = self.required.iter().filter(|guarantee| self.analysis.status(**guarantee) == status);
+        matching.map(|guarantee| guarantee.id()).collect::<Vec<_>>().join(" and ")
+    }
+
+    fn summary(&self) -> String {
+        let product = self.analysis.product.name();
+        let provided = self.required_with(Status::Provided);
+        match self.verdict {
+            _ if self.analysis.rejected() => format!("UNSAFE: {product} does not start with this configuration."),
+            Verdict::Valid => format!("SAFE for {provided}, as far as the examined {product} settings show."),
+            Verdict::Unknown => {
+                format!(
+                    "UNKNOWN: these {product} settings do not determine {}.",
+                    self.required_with(Status::Undetermined)
+                )
+            }
+            Verdict::Invalid => {
+                let violated = self.required_with(Status::Violated);
+                let mut summary = format!("UNSAFE: these {product} settings break {violated}.");
+                if provided == Guarantee::Durability.id() {
+                    summary.push_str(" To require only durability, add --guarantee durability.");
+                }
+                summary
+            }
+        }
+    }
+
+    fn note(&self, guarantee: Guarantee) -> &'static str {
+        if self.required.contains(&guarantee) { "" } else { " (not required)" }
+    }
+
+    fn breaks_verdict(&self, finding: &Finding) -> bool {
+        match finding.impact {
+            Impact::Rejected => true,
+            Impact::Violates(guarantee) => self.required.contains(&guarantee),
+            Impact::Undetermined(_) | Impact::Warning => false,
+        }
+    }
+
+    fn place(&self, finding: &Finding) -> String {
+        match &finding.location {
+            Some(location) => location.to_string(),
+            None => format!("{} doesn't set {}", self.path.display(), finding.setting),
+        }
+    }
+
+    /// The settings that no rule examined, in the order of their files and lines.
+    fn unexamined(&self) -> Vec<&Setting> {
+        let mut settings: Vec<_> = self.analysis.settings.values().filter(|setting| !setting.examined).collect();
+        settings.sort_by_key(|setting| (&setting.location.file, setting.location.line));
+        settings
+    }
+
+    /// The limits of the verdict's coverage. Values are left out, because they can be passwords.
+    fn coverage(&self) -> Vec<String> {
+        let (unexamined, total) = (self.unexamined(), self.analysis.settings.len());
+        let mut lines = vec![format!("Rules examined {} of {total} settings.", total - unexamined.len())];
+        if !unexamined.is_empty() {
+            let names: Vec<_> = unexamined.iter().take(MAX_LISTED_SETTINGS).map(|setting| &*setting.name).collect();
+            let more = if unexamined.len() > names.len() { ", and more (see --json)" } else { "" };
+            lines.push(format!("Not examined: {}{more}.", names.join(", ")));
+        }
+        lines.push(format!("Not visible in the file: {}.", self.analysis.product.external_overrides()));
+        lines
+    }
+
+    pub(super) fn text(&self) -> String {
+        let analysis = self.analysis;
+        let mut lines = vec![format!("{}: {}", self.path.display(), analysis.product.name())];
+        lines.extend(analysis.files.iter().skip(1).map(|file| format!("  also read {}", file.display())));
+        for finding in &analysis.findings {
+            let label = match finding.impact {
+                Impact::Rejected => "rejected at startup".into(),
+                Impact::Violates(guarantee) => format!("breaks {}{}", guarantee.id(), self.note(guarantee)),
+                Impact::Undetermined(guarantee) => format!("{} undetermined{}", guarantee.id(), self.note(guarantee)),
+                Impact::Warning => "warning".into(),
+            };
+            lines.extend([String::new(), format!("{label}: {}", self.place(finding))]);
+            lines.extend([&finding.message, &finding.advice].map(|text| format!("  {}", sentence(text))));
+        }
+        if analysis.omitted_findings > 0 {
+            lines.extend([String::new(), format!("{} more findings are omitted.", analysis.omitted_findings)]);
+        }
+        lines.push(String::new());
+        lines.extend(self.coverage());
+        lines.push(String::new());
+        for guarantee in Guarantee::ALL {
+            let status = status_name(analysis.status(guarantee));
+            let note = self.note(guarantee);
+            lines.push(format!("{:<10}  {status:<12}  {}{note}", guarantee.id(), guarantee.statement()));
+        }
+        lines.extend([String::new(), self.summary()]);
+        lines.iter().map(|line| printable(line) + "\n").collect()
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let analysis = self.analysis;
+        let rule = |finding: &Finding| {
+            let (impact, guarantee) = match finding.impact {
+                Impact::Rejected => ("rejected", None),
+                Impact::Violates(guarantee) => ("violated", Some(guarantee.id())),
+                Impact::Undetermined(guarantee) => ("undetermined", Some(guarantee.id())),
+                Impact::Warning => ("warning", None),
+            };
+            json!({
+                "breaks": self.breaks_verdict(finding),
+                "what": finding.message,
+                "why": finding.advice,
+                "place": self.place(finding),
+                "impact": impact,
+                "guarantee": guarantee,
+                "setting": finding.setting,
+            })
+        };
+        let guarantee = |guarantee: Guarantee| {
+            json!({
+                "name": guarantee.id(),
+                "statement": guarantee.statement(),
+                "status": status_name(analysis.status(guarantee)),
+                "required": self.required.contains(&guarantee),
+            })
+        };
+        let setting = |setting: &Setting| json!({ "setting": setting.name, "place": setting.location.to_string() });
+        json!({
+            "verdict": self.verdict,
+            "came": match self.verdict {
+                Verdict::Valid => "safe",
+                Verdict::Unknown => "unknown",
+                Verdict::Invalid => "unsafe",
+            },
+            "summary": self.summary(),
+            "report": null,
+            "product": analysis.product.id(),
+            "files": analysis.files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>(),
+            "guarantees": Guarantee::ALL.map(guarantee),
+            "rules": analysis.findings.iter().map(rule).collect::<Vec<_>>(),
+            "omitted_rules": analysis.omitted_findings,
+            "examined": analysis.settings.values().filter(|one| one.examined).map(setting).collect::<Vec<_>>(),
+            "unexamined": self.unexamined().into_iter().map(setting).collect::<Vec<_>>(),
+        })
+    }
+
+    /// One report for startup and one for each required guarantee, so that each can point at its own line.
+    pub(super) fn ci_reports(&self) -> Vec<Told> {
+        let accepted = if self.analysis.rejected() { Verdict::Invalid } else { Verdict::Valid };
+        let statement = format!("{} accepts the settings that were checked", self.analysis.product.name());
+        let mut reports = vec![self.ci_report("startup", &statement, accepted, &[Impact::Rejected])];
+        for &guarantee in &self.required {
+            let verdict = verdict_of(self.analysis.status(guarantee));
+            let impacts = [Impact::Violates(guarantee), Impact::Undetermined(guarantee)];
+            let report = self.ci_report(guarantee.id(), guarantee.statement(), verdict, &impacts);
+            // A rejection leaves the guarantees undetermined without a finding of their own.
+            if verdict == Verdict::Valid || !report.story.is_empty() {
+                reports.push(report);
+            }
+        }
+        reports
+    }
+
+    fn ci_report(&self, name: &str, statement: &str, verdict: Verdict, impacts: &[Impact]) -> Told {
+        let findings: Vec<_> = self.analysis.findings.iter().filter(|one| impacts.contains(&one.impact)).collect();
+        let describe = |finding: &&Finding| {
+            printable(&format!("{}: {} {}", self.place(finding), sentence(&finding.message), sentence(&finding.advice)))
+        };
+        let story: Vec<String> = findings.iter().map(describe).collect();
+        let summary = printable(&sentence(findings.first().map_or(statement, |finding| &finding.message)));
+        let location = findings.first().and_then(|finding| finding.location.as_ref());
+        let class = match verdict {
+            Verdict::Valid => None,
+            Verdict::Unknown => Some(Class::Inconclusive),
+            Verdict::Invalid => Some(Class::Bug),
+        };
+        let explanation = story.iter().cloned().chain(self.coverage().iter().map(|line| printable(line))).collect();
+        Told {
+            name: format!("{} ({name})", from_here(self.path)),
+            file: from_here(location.map_or(self.path, |location| &location.file)),
+            line: location.map_or(1, |location| location.line),
+            words: summary.clone(),
+            promises: vec![Promise { name: name.into(), verdict, class, summary, explanation }],
+            story,
+            ..Told::default()
+        }
+    }
+}
+
+fn verdict_of(status: Status) -> Verdict {
+    match status {
+        Status::Provided => Verdict::Valid,
+        Status::Undetermined => Verdict::Unknown,
+        Status::Violated => Verdict::Invalid,
+    }
+}
+
+fn status_name(status: Status) -> &'static str {
+    match status {
+        Status::Provided => "provided",
+        Status::Undetermined => "undetermined",
+        Status::Violated => "violated",
+    }
+}
+
+fn sentence(text: &str) -> String {
+    if text.ends_with('?') { text.into() } else { format!("{text}.") }
+}
+
+/// Escapes control characters, so that names and paths from a file cannot control the terminal.
+pub(super) fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
+}

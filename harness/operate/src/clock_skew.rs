@@ -1,0 +1,182 @@
+//! Skews that end for certain: the clocks are held by a second process, and each of the two
+//! resets them when the other one is killed. If both are, the undo journal knows of them.
+
+use std::ffi::OsString;
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use duress_clock::{Change, Clock, ClockError, State, family, read, skew};
+use duress_engine::Failure;
+use duress_local::{Identity, MARK};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+use crate::journal::{Journal, Noted, Undo};
+
+/// How often the descendants of a process are looked for.
+const LOOK: Duration = Duration::from_millis(20);
+/// How often the process itself is looked for without descendants: whether it executes another
+/// program. Also the longest that is waited at a time.
+const GLANCE: Duration = Duration::from_millis(500);
+
+/// The processes and clocks that a skew applies to.
+pub struct Selection<'a> {
+    /// The process ID.
+    pub pid: i32,
+    /// Whether the process's descendants are included.
+    pub tree: bool,
+    /// The clocks to change.
+    pub clocks: Vec<Clock>,
+    /// Receives a process ID and its clock state after each read or change.
+    pub on_state: &'a dyn Fn(i32, &State),
+}
+
+impl Selection<'_> {
+    fn changes(&self, change: Change) -> Vec<(Clock, Change)> {
+        self.clocks.iter().map(|clock| (*clock, change)).collect()
+    }
+
+    fn processes(&self) -> Vec<i32> {
+        if self.tree { family(self.pid) } else { vec![self.pid] }
+    }
+}
+
+/// Reports the clock state of every selected process.
+pub fn inspect(selection: &Selection<'_>) -> Result<(), Failure> {
+    for pid in selection.processes() {
+        (selection.on_state)(pid, &read(pid).map_err(failure)?);
+    }
+    Ok(())
+}
+
+/// Supervises a host's clock for the run that started this process.
+pub fn supervise() -> Result<(), Failure> {
+    duress_clock::supervise().map_err(failure)
+}
+
+fn failure(error: ClockError) -> Failure {
+    match error {
+        ClockError::Gone(_) | ClockError::Range(_) | ClockError::Backwards(..) => Failure::Usage(error.to_string()),
+        other => Failure::infrastructure("can't skew the clocks", other),
+    }
+}
+
+/// Starts this program with `arguments`, which must make it call [`hold`], and returns its exit code.
+pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Result<u8, Failure> {
+    let failed = |e| Failure::infrastructure("can't start the process that holds the clocks", e);
+    // In a process group of its own, so that what interrupts this one from a terminal spares it.
+    let mut keeper = Command::new("/proc/self/exe")
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .process_group(0)
+        .spawn()
+        .map_err(failed)?;
+    // It lives as long as this end of the pipe is open, and `wait` would close it.
+    let lifeline = keeper.stdin.take();
+    let status = keeper.wait().map_err(failed)?;
+    drop(lifeline);
+    if let Some(code) = status.code() {
+        return Ok(u8::try_from(code).unwrap_or(u8::MAX));
+    }
+    for pid in selection.processes() {
+        reset(selection, pid)?;
+    }
+    let killed = std::io::Error::other(format!("it ended early ({status}); the clocks are reset"));
+    Err(Failure::infrastructure("the process that held the clocks was killed", killed))
+}
+
+/// Skews, and holds the skew for a time if there is one, or until the lifeline breaks.
+pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) -> Result<(), Failure> {
+    let changes = selection.changes(change);
+    let mut skewed: Vec<i32> = Vec::new();
+    let mut noted: Vec<Noted> = Vec::new();
+    // Without --tree, descendants that exist already are left alone.
+    let bystanders: Vec<i32> =
+        family(selection.pid).into_iter().filter(|pid| !selection.tree && *pid != selection.pid).collect();
+    let mut skew_new = |first: bool| -> Result<(), Failure> {
+        for pid in family(selection.pid).into_iter().filter(|pid| !bystanders.contains(pid)) {
+            let (known, state) = (skewed.contains(&pid), read(pid));
+            // A child that was forked meanwhile has inherited the skew, and only needs the reset.
+            if !first && !known && state.as_ref().is_ok_and(|state| state.replaced) {
+                noted.extend(note(selection, pid)?);
+                skewed.push(pid);
+                continue;
+            }
+            // A process that has executed another program has true clocks again.
+            let stale = known && state.is_ok_and(|state| !state.replaced);
+            if (known && !(stale && change != Change::Reset)) || (!selection.tree && pid != selection.pid) {
+                continue;
+            }
+            if lasts.is_some() && !stale {
+                noted.extend(note(selection, pid)?);
+            }
+            match skew(pid, &changes) {
+                Ok(state) => (selection.on_state)(pid, &state),
+                // A descendant may end at any time.
+                Err(ClockError::Gone(gone)) if gone != selection.pid => continue,
+                Err(error) if first => return Err(failure(error)),
+                Err(_) => continue,
+            }
+            if !stale {
+                skewed.push(pid);
+            }
+        }
+        Ok(())
+    };
+    let begun = skew_new(true);
+    let Some(lasts) = lasts else { return begun };
+    let until = Instant::now() + lasts;
+    let pause = if selection.tree { LOOK } else { GLANCE };
+    while begun.is_ok() && Instant::now() < until {
+        if broken(pause.min(until.saturating_duration_since(Instant::now()))) {
+            break;
+        }
+        skew_new(false)?;
+    }
+    // A failure for one process must not prevent the reset of the others.
+    let mut ended: Vec<_> = skewed.iter().map(|pid| reset(selection, *pid)).collect();
+    // Children that were forked since the last look.
+    let is_late =
+        |pid: &i32| !skewed.contains(pid) && !bystanders.contains(pid) && read(*pid).is_ok_and(|s| s.replaced);
+    ended.extend(family(selection.pid).into_iter().filter(is_late).map(|pid| reset(selection, pid)));
+    let ended = ended.into_iter().fold(Ok(()), Result::and);
+    if ended.is_ok() {
+        let struck = |noted: Noted| noted.undone().map_err(|e| Failure::infrastructure("can't strike out an entry", e));
+        noted.into_iter().map(struck).fold(Ok(()), Result::and)?;
+    }
+    begun.and(ended)
+}
+
+/// Notes a skew before it comes into force. In a sandbox there is no need: the process doesn't
+/// outlive it.
+fn note(selection: &Selection<'_>, pid: i32) -> Result<Option<Noted>, Failure> {
+    if std::env::var_os(MARK).is_some() {
+        return Ok(None);
+    }
+    // One that is gone is reported by whoever tries to skew it.
+    let Ok(process) = Identity::of(pid.unsigned_abs()) else { return Ok(None) };
+    let clocks = selection.clocks.iter().map(Clock::to_string).collect();
+    let journal = Journal::of_this_user();
+    let noted = journal.note(Undo::Clocks { process: process.to_string(), clocks });
+    let refused = |e| Failure::infrastructure(&format!("can't note the skew in {}", journal.directory().display()), e);
+    noted.map(Some).map_err(refused)
+}
+
+/// Waits; true if whoever started this process is gone.
+fn broken(within: Duration) -> bool {
+    let milliseconds = u16::try_from(within.as_millis().max(1)).unwrap_or(u16::MAX);
+    let stdin = std::io::stdin();
+    let mut lifeline = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
+    // Nothing is ever said on it: that it can be read means that it has ended.
+    poll(&mut lifeline, PollTimeout::from(milliseconds)).is_ok_and(|ready| ready > 0)
+}
+
+fn reset(selection: &Selection<'_>, pid: i32) -> Result<(), Failure> {
+    match skew(pid, &selection.changes(Change::Reset)) {
+        Ok(state) => (selection.on_state)(pid, &state),
+        Err(ClockError::Gone(_)) => {}
+        Err(error) => return Err(failure(error)),
+    }
+    Ok(())
+}

@@ -1,0 +1,187 @@
+//! Builds manual faults in scenario syntax, and measures recovery after they are healed.
+
+use std::time::Duration;
+
+use duress_engine::{Engine, Failure, scenario};
+use duress_fault::{Effect, Fault, Grudge, Host, Kind, On, Selector};
+use duress_scenario::fault_to_yaml;
+use serde_json::{Map, Value, json};
+
+use crate::protocol::Wanted;
+use crate::registry::Kept;
+
+/// What is usual of a kind of fault, done to a node, or to its links with the others; as a scenario has it.
+pub(crate) fn typical(kind: Kind, node: &str, others: &[&str]) -> Value {
+    let mut settings = measure(kind);
+    match kind.on() {
+        On::Links => settings.insert("links".into(), others.iter().map(|other| json!([node, other])).collect()),
+        On::Hosts => settings.insert("who".into(), node.into()),
+    };
+    match settings.remove("who") {
+        Some(who) if settings.is_empty() => who,
+        who => {
+            settings.extend(who.map(|who| ("who".to_owned(), who)));
+            Value::Object(settings)
+        }
+    }
+}
+
+/// A fault in a line, as a person writes it in a scenario: what needs no quotation marks has none.
+pub fn written(value: &Value) -> String {
+    let plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.+%".contains(c));
+    match value {
+        Value::Object(members) => {
+            let members: Vec<String> =
+                members.iter().map(|(key, value)| format!("{key}: {}", written(value))).collect();
+            format!("{{{}}}", members.join(", "))
+        }
+        Value::Array(items) => format!("[{}]", items.iter().map(written).collect::<Vec<_>>().join(", ")),
+        Value::String(text) if !text.is_empty() && plain(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// How much is usual of a kind of fault.
+fn measure(kind: Kind) -> Map<String, Value> {
+    let fault = kind.typical().into_iter().next().map(|effect| match effect {
+        Effect::Links(harm) => Fault::links(Grudge::Halves, harm),
+        Effect::Hosts(harm) => Fault::Hosts { who: Selector::One, harm },
+    });
+    let written = fault.and_then(|fault| serde_json::to_value(fault_to_yaml(&fault)).ok());
+    let mut settings = match written.map(|mut written| written[kind.name()].take()) {
+        Some(Value::Object(settings)) => settings,
+        _ => Map::new(),
+    };
+    for whom in ["grudge", "clients", "who"] {
+        settings.remove(whom);
+    }
+    settings
+}
+
+/// A fault as a scenario has it: its kind, and whom it hits how much. Of a fault of links, some of `nodes` alone are one
+/// side, and the others the other.
+pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
+    let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("there is no fault {name}")))?;
+    let (links, mut settings) = (kind.on() == On::Links, measure(kind));
+    for one in set {
+        let (key, value) = one.split_once('=').ok_or_else(|| Failure::Usage(format!("--set {one}: say KEY=VALUE")))?;
+        // As in a scenario: a number, true, or text.
+        settings.insert(key.into(), serde_json::from_str(value).unwrap_or_else(|_| value.into()));
+    }
+    let names = |text: &str| -> Vec<String> {
+        text.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    };
+    let sides = |whom: &str| -> Option<Vec<Vec<String>>> {
+        if whom.contains('|') {
+            return Some(whom.split('|').map(names).collect());
+        }
+        let named = names(whom);
+        let (these, others): (Vec<_>, Vec<_>) =
+            nodes.iter().map(Host::to_string).partition(|node| named.contains(node));
+        (!these.is_empty() && these.len() == named.len()).then(|| vec![these, others])
+    };
+    let whom = whom.map(|whom| match (links, sides(whom)) {
+        (true, Some(sides)) => {
+            let mut cut = Vec::new();
+            for (at, side) in sides.iter().enumerate() {
+                for other in &sides[at + 1..] {
+                    cut.extend(side.iter().flat_map(|one| other.iter().map(move |two| json!([one, two]))));
+                }
+            }
+            ("links", Value::Array(cut))
+        }
+        (true, None) => ("grudge", whom.into()),
+        (false, _) => {
+            let names = names(whom);
+            ("who", if names.len() == 1 { names[0].as_str().into() } else { json!(names) })
+        }
+    });
+    // Whom alone is said without a key, but for links.
+    let value = match whom {
+        Some(("grudge" | "who", whom)) if settings.is_empty() => whom,
+        Some((key, whom)) => {
+            settings.insert(key.into(), whom);
+            Value::Object(settings)
+        }
+        None if settings.is_empty() => if links { "halves" } else { "one" }.into(),
+        None => {
+            let (key, whom) = if links { ("grudge", "halves") } else { ("who", "one") };
+            settings.entry(key).or_insert(whom.into());
+            Value::Object(settings)
+        }
+    };
+    Ok(json!({ name: value }))
+}
+
+/// The result of probing a cluster with writes after a heal.
+#[derive(Clone, Copy, Debug)]
+pub enum Recovery {
+    /// The target has no write operation to probe with.
+    NotProbed,
+    /// The first write succeeded after this time.
+    Recovered(Duration),
+    /// No write succeeded within 10 seconds.
+    TimedOut,
+}
+
+/// How long the target takes to answer again.
+pub fn recovery(engine: &Engine, kept: &Kept) -> Result<Recovery, Failure> {
+    let began = std::time::Instant::now();
+    let scenario = scenario::stored(engine, &kept.run()?)?;
+    if !scenario.target.facts().functions.contains(&"write") {
+        return Ok(Recovery::NotProbed);
+    }
+    loop {
+        let op = duress_workload_api::probe("write", 1_000_000_000 + std::process::id() as u64);
+        let asked = Wanted::Ask { op, who: "recovery".into(), node: None };
+        let completion: duress_core::history::Completion = kept.want(&asked)?;
+        if completion.outcome == duress_core::history::Outcome::Ok {
+            return Ok(Recovery::Recovered(began.elapsed()));
+        }
+        if began.elapsed() > Duration::from_secs(10) {
+            return Ok(Recovery::TimedOut);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_by_hand_are_those_of_scenarios() {
+        let scenario = duress_scenario::Scenario::default_for(
+            "paxos",
+            &duress_engine::Engine::from(duress_bundled::TARGETS).definitions(),
+        )
+        .unwrap();
+        for (words, wanted) in [
+            (&["partition", "n1,n2 | n3"][..], "{partition: {links: [[n1, n3], [n2, n3]]}}"),
+            (&["partition", "n1|n2|n3"], "{partition: {links: [[n1, n2], [n1, n3], [n2, n3]]}}"),
+            (&["partition", "n2"], "{partition: {links: [[n2, n1], [n2, n3], [n2, n4], [n2, n5]]}}"),
+            (&["partition"], "{partition: halves}"),
+            (&["crash", "n1"], "{crash: n1}"),
+            (&["crash", "n1,n2"], "{crash: [n1, n2]}"),
+            (&["loss", "halves", "--set", "share=20%"], "{loss: {grudge: halves, share: 20%}}"),
+            (&["clock-jump", "n1", "--set", "by=2s"], "{clock-jump: {by: 2s, clocks: wall, who: n1}}"),
+        ] {
+            let set: Vec<String> = words.iter().skip(3).map(ToString::to_string).collect();
+            let text = written(&described(words[0], words.get(1).copied(), &set, &scenario.node_names()).unwrap());
+            assert_eq!(text, wanted);
+            scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{words:?}: {error}"));
+        }
+    }
+
+    #[test]
+    fn what_is_usual_of_each_kind_can_be_done_to_a_node() {
+        let scenario = duress_scenario::Scenario::default_for(
+            "paxos",
+            &duress_engine::Engine::from(duress_bundled::TARGETS).definitions(),
+        )
+        .unwrap();
+        for (kind, _) in Kind::ALL {
+            let text = written(&json!({ kind.name(): typical(*kind, "n1", &["n2", "n3"]) }));
+            scenario.fault(&text, "the fault").unwrap_or_else(|error| panic!("{error}"));
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Turns the manual faults of a long-running cluster into a scenario.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek, SeekFrom};
+use std::path::Path;
+use std::time::Duration;
+
+use duress_core::history::{EventKind, Phase, Stage, Time, jsonl};
+use duress_engine::{Engine, Failure, RunDir, scenario};
+use duress_fault::Timed;
+use duress_scenario::{Faults, Scenario};
+use serde::{Deserialize, Serialize};
+
+/// A fault that was asked for by hand, in the words of a scenario.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ByHand {
+    pub(crate) number: u64,
+    pub(crate) fault: String,
+}
+
+/// The scenario of the run in `directory`, with its manual faults as a scripted schedule.
+pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> {
+    let mut scenario = scenario::stored(engine, directory)?;
+    let failed = |e: &dyn std::fmt::Display| Failure::Usage(format!("nothing was done by hand there: {e}"));
+    let notes = std::fs::read_to_string(directory.by_hand()).map_err(|e| failed(&e))?;
+    let (times, begun, end) = times(&directory.history())?;
+    let since = |time: Time| time.duration().saturating_sub(begun.duration());
+    // To the hundredth of a second: nobody's hand is steadier.
+    let round = |time: Duration| Duration::from_millis(time.as_millis() as u64 / 10 * 10);
+    let mut faults = Vec::new();
+    for line in notes.lines() {
+        let done: ByHand = serde_json::from_str(line).map_err(|e| failed(&e))?;
+        // What was never injected was not done.
+        let Some((start, ended)) = times.get(&done.number) else { continue };
+        let fault = scenario.fault(&done.fault, "by hand").map_err(|e| failed(&e))?;
+        let lasts = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
+        let lasts = lasts.max(Duration::from_millis(10));
+        faults.push(Timed::new(faults.len() as u64 + 1, round(since(*start)), lasts, fault));
+    }
+    scenario.name = format!("{}-by-hand", scenario.name);
+    scenario.time = Duration::from_secs(since(end).as_secs().max(1) + 1);
+    scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
+    Ok(scenario)
+}
+
+type Times = BTreeMap<u64, (Time, Option<Time>)>;
+
+/// When each fault began and ended, when the cluster served, and when something happened last.
+fn times(history: &Path) -> Result<(Times, Time, Time), Failure> {
+    let failed = |e| Failure::infrastructure(&format!("can't read {}", history.display()), e);
+    let mut file = File::open(history).map_err(failed)?;
+    file.seek(SeekFrom::Start(0)).map_err(failed)?;
+    let (mut times, mut begun, mut end) = (Times::new(), Time(0), Time(0));
+    for line in BufReader::new(file).split(b'\n') {
+        let Ok(event) = jsonl::event(&line.map_err(failed)?) else { continue };
+        match event.kind {
+            EventKind::Fault(fault) if fault.stage == Stage::Start => {
+                times.entry(fault.fault).or_insert((event.time, None));
+            }
+            EventKind::Fault(fault) => {
+                times.entry(fault.fault).and_modify(|(_, end)| *end = Some(event.time));
+            }
+            EventKind::Phase { phase: Phase::Main } => begun = event.time,
+            EventKind::Phase { phase: Phase::Recovery } => break,
+            _ => {}
+        }
+        end = event.time;
+    }
+    Ok((times, begun, end))
+}

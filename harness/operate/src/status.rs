@@ -1,0 +1,41 @@
+//! Formats a cluster's status for `status` and `top`.
+
+use duress_run::{Look, NodeLook};
+
+/// Operations per second between two looks.
+pub fn rate(before: &Look, now: &Look) -> f64 {
+    let all = |look: &Look| (look.ok + look.fail + look.info) as f64;
+    (all(now) - all(before)) / (now.seconds - before.seconds).max(0.001)
+}
+
+/// A node's cells.
+pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
+    let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
+    let clock = match node.ahead_ns {
+        ahead if ahead.abs() < 1_000_000 => "right".to_owned(),
+        ahead => format!("{:+.0} ms", ahead as f64 / 1e6),
+    };
+    let lead = if node.leads { " *" } else { "" };
+    let harmed = if node.harmed_from.is_empty() {
+        "whole".into()
+    } else {
+        format!("harmed from {}", node.harmed_from.join(","))
+    };
+    let mut cells = vec![
+        node.name.to_string(),
+        node.state.clone(),
+        or_dash(node.role.clone()) + lead,
+        number(node.term),
+        number(node.behind),
+        clock,
+        harmed,
+    ];
+    if wide {
+        cells.extend([number(node.index), or_dash(node.address.map(|address| address.to_string()))]);
+    }
+    cells
+}
+
+/// The headings of those.
+pub const HEADINGS: [&str; 9] = ["node", "process", "role", "term", "behind", "clock", "links", "index", "address"];

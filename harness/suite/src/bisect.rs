@@ -1,0 +1,236 @@
+//! `duress suite --bisect`: the commit that broke a suite.
+//!
+//! Each commit is tried in a work tree of its own, so that the user's stays as it is. The suite and its scenarios
+//! are today's; everything else, and so what they test, is the commit's.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use duress_engine::{Engine, Failure, RunDir, files};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::children::{Running, output, stop_on_signal};
+use crate::file::Suite;
+
+/// The settings of a bisection.
+pub struct Options<'a> {
+    /// The suite's file, which must be in a git repository.
+    pub file: &'a Path,
+    /// The command that builds each commit. Empty if there is nothing to build.
+    pub build: &'a [String],
+    /// The `--time` of each suite run.
+    pub time: Option<String>,
+    /// The `--jobs` of each suite run.
+    pub jobs: Option<u16>,
+    /// The folder in which runs are stored.
+    pub out: &'a Path,
+}
+
+/// The result of a bisection.
+pub struct Bisection {
+    /// The hash of the commit that was given as good.
+    pub good: String,
+    /// The hash of the earliest commit that is known to be bad.
+    pub bad: String,
+    /// The subject line of `bad`.
+    pub subject: String,
+    /// The commit date of `bad`.
+    pub date: String,
+    /// The number of skipped commits before `bad` that could also be the first bad one.
+    pub unsure: usize,
+    /// The commits that were tested, in order.
+    pub tried: Vec<Tried>,
+}
+
+/// What came of the suite in a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Came {
+    /// Every entry had the expected result.
+    Good,
+    /// An entry had an unexpected result.
+    Bad,
+    /// It can't be built, or it can't be told.
+    Skipped,
+}
+
+/// A commit that was tried.
+#[derive(Clone, Debug, Serialize)]
+pub struct Tried {
+    /// The commit's hash.
+    pub commit: String,
+    /// The commit's subject line.
+    pub subject: String,
+    /// The suite's result at this commit.
+    pub came: Came,
+    /// The reason for that result.
+    pub words: String,
+}
+
+/// Finds the first commit after `good`, up to `bad`, in which the suite is not as expected.
+pub fn bisect(
+    engine: &Engine,
+    suite: &Suite,
+    good: &str,
+    bad: &str,
+    options: &Options<'_>,
+    on_commit: &dyn Fn(&Tried),
+) -> Result<Bisection, Failure> {
+    let file = options.file.canonicalize().map_err(|e| Failure::Usage(format!("{}: {e}", options.file.display())))?;
+    let folder = file.parent().unwrap_or(Path::new("/"));
+    let root = PathBuf::from(git(folder, &["rev-parse", "--show-toplevel"])?);
+    let commit = |name: &str| git(&root, &["rev-parse", "--verify", "--end-of-options", &format!("{name}^{{commit}}")]);
+    let (good, mut bad) = (commit(good)?, commit(bad)?);
+    let directory = RunDir::create(engine, options.out, &format!("{}-bisect", suite.name))?;
+    let bench = Bench::new(engine, options, suite, &root, &file, &directory)?;
+    let mut tried = Vec::new();
+    let mut come = |commit: &str| -> Result<Came, Failure> {
+        let one = bench.try_out(commit)?;
+        on_commit(&one);
+        let came = one.came;
+        tried.push(one);
+        Ok(came)
+    };
+    for (commit, claim, came) in [(&good, "GOOD", Came::Good), (&bad, "BAD", Came::Bad)] {
+        let found = come(commit)?;
+        if found != came {
+            let found = format!("{found:?}").to_lowercase();
+            return Err(Failure::Usage(format!(
+                "{claim} ({commit:.10}) came out {found}: there is nothing to look for"
+            )));
+        }
+    }
+    let mut goods = vec![good.clone()];
+    let mut skipped = BTreeSet::new();
+    let unsure = loop {
+        // Those between, the one that halves them first.
+        let mut between = vec!["rev-list".to_owned(), "--bisect-all".into(), bad.clone()];
+        between.extend(goods.iter().map(|good| format!("^{good}")));
+        let between = git(&root, &between.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let left = between.lines().filter_map(|line| line.split(' ').next()).filter(|commit| *commit != bad);
+        let left: Vec<String> = left.map(str::to_owned).collect();
+        let Some(next) = left.iter().find(|commit| !skipped.contains(*commit)) else { break left.len() };
+        match come(next)? {
+            Came::Good => goods.push(next.clone()),
+            Came::Bad => bad = next.clone(),
+            Came::Skipped => drop(skipped.insert(next.clone())),
+        }
+    };
+    let [subject, date] = ["%s", "%cs"].map(|what| git(&root, &["show", "-s", &format!("--format={what}"), &bad]));
+    Ok(Bisection { good, bad, subject: subject?, date: date?, unsure, tried })
+}
+
+/// Asks git something about a repository.
+fn git(folder: &Path, words: &[&str]) -> Result<String, Failure> {
+    let asked = Command::new("git").arg("-C").arg(folder).args(words).stdin(Stdio::null()).output();
+    let answer = asked.map_err(|e| Failure::infrastructure("can't ask git", e))?;
+    if !answer.status.success() {
+        let said = String::from_utf8_lossy(&answer.stderr);
+        return Err(Failure::Usage(format!("git {}: {}", words.join(" "), said.trim())));
+    }
+    Ok(String::from_utf8_lossy(&answer.stdout).trim().to_owned())
+}
+
+/// A work tree in which commits are tried. It goes when this does.
+struct Bench<'a> {
+    engine: &'a Engine,
+    options: &'a Options<'a>,
+    root: &'a Path,
+    tree: PathBuf,
+    /// What is today's in every commit: its place now, and that in the tree.
+    kept: Vec<(PathBuf, PathBuf)>,
+    log: PathBuf,
+    /// Where runs go.
+    out: PathBuf,
+    stop: Arc<AtomicBool>,
+    running: Arc<Running>,
+}
+
+impl<'a> Bench<'a> {
+    fn new(
+        engine: &'a Engine,
+        options: &'a Options<'a>,
+        suite: &Suite,
+        root: &'a Path,
+        file: &Path,
+        directory: &RunDir,
+    ) -> Result<Bench<'a>, Failure> {
+        let tree = directory.path().join("tree");
+        let mut kept = Vec::new();
+        for file in std::iter::once(file).chain(suite.entries.iter().map(|entry| entry.scenario.as_path())) {
+            let file = file.canonicalize().map_err(|e| Failure::Usage(format!("{}: {e}", file.display())))?;
+            let Ok(inside) = file.strip_prefix(root) else {
+                return Err(Failure::Usage(format!("{} is not in the repository {}", file.display(), root.display())));
+            };
+            kept.push((file.clone(), tree.join(inside)));
+        }
+        let (stop, running) = (Arc::new(AtomicBool::new(false)), Arc::<Running>::default());
+        stop_on_signal(&stop, &running)?;
+        git(root, &["worktree", "add", "--quiet", "--detach", &tree.to_string_lossy()])?;
+        let out = directory.path().join("runs");
+        Ok(Bench { engine, options, root, tree, kept, log: directory.path().join("build.log"), out, stop, running })
+    }
+
+    fn try_out(&self, commit: &str) -> Result<Tried, Failure> {
+        git(&self.tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
+        let failed = |e| Failure::infrastructure("can't prepare the work tree", e);
+        for (from, to) in &self.kept {
+            to.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(failed)?;
+            // The commit may have a symbolic link here.
+            std::fs::read(from).and_then(|bytes| files::replace(to, &bytes)).map_err(failed)?;
+        }
+        let (came, words) = match self.is_built().map_err(failed)? {
+            true => self.judge().map_err(failed)?,
+            false => (Came::Skipped, format!("it can't be built: {}", self.log.display())),
+        };
+        if self.stop.load(Ordering::SeqCst) {
+            return Err(Failure::Interrupted("before the commit was found".into()));
+        }
+        let subject = git(self.root, &["show", "-s", "--format=%s", commit])?;
+        Ok(Tried { commit: commit.into(), subject, came, words })
+    }
+
+    fn is_built(&self) -> std::io::Result<bool> {
+        let [program, words @ ..] = self.options.build else { return Ok(true) };
+        let log = File::options().create(true).append(true).open(&self.log)?;
+        let mut command = Command::new(program);
+        command.args(words).stdout(log.try_clone()?).stderr(log);
+        Ok(output(command.current_dir(&self.tree).stdin(Stdio::null()), &self.running)?.status.success())
+    }
+
+    /// What the suite says of the tree.
+    fn judge(&self) -> std::io::Result<(Came, String)> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.arg("suite").arg(&self.kept[0].1).arg("--json").arg("--out").arg(&self.out);
+        let jobs = self.options.jobs.map(|jobs| jobs.to_string());
+        for (flag, value) in [("--time", &self.options.time), ("--jobs", &jobs)] {
+            command.args(value.iter().flat_map(|value| [flag, value]));
+        }
+        command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let told = output(command.current_dir(&self.tree), &self.running)?;
+        let said: Value = serde_json::from_slice(&told.stdout).unwrap_or_default();
+        let (came, verdict) = match said["verdict"].as_str() {
+            Some("valid") => (Came::Good, "valid"),
+            Some("invalid") => (Came::Bad, "invalid"),
+            _ => (Came::Skipped, "unknown"),
+        };
+        let entries = said["entries"].as_array().into_iter().flatten();
+        let worst = entries
+            .filter(|entry| entry["verdict"] == verdict)
+            .find_map(|entry| Some(format!("{}: {}", entry["name"].as_str()?, entry["words"].as_str()?)));
+        Ok((came, worst.unwrap_or_else(|| String::from_utf8_lossy(&told.stderr).trim().to_owned())))
+    }
+}
+
+impl Drop for Bench<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = git(self.root, &["worktree", "remove", "--force", &self.tree.to_string_lossy()]) {
+            self.engine.warn(&format!("the work tree stays: {error}"));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Starts child processes, and stops them on a signal or when the suite is killed.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Output};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use duress_engine::{Failure, signals};
+use nix::errno::Errno;
+use nix::sys::prctl;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{getpid, getppid};
+
+/// Processes under way, so that they can be asked to end.
+pub(crate) type Running = Mutex<Vec<nix::unistd::Pid>>;
+
+/// Carries a command out, as one of those that can be asked to end.
+pub(crate) fn output(command: &mut Command, running: &Running) -> std::io::Result<Output> {
+    die_with_this_thread(command);
+    let child = command.spawn()?;
+    let pid = nix::unistd::Pid::from_raw(child.id() as i32);
+    let lock = || running.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    lock().push(pid);
+    let output = child.wait_with_output();
+    lock().retain(|other| *other != pid);
+    output
+}
+
+/// Has the kernel kill the child when the thread that spawns it ends, as it does when the suite gets SIGKILL. A killed run
+/// takes its cluster with it.
+fn die_with_this_thread(command: &mut Command) {
+    let parent = getpid();
+    let arm = move || {
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
+        // The suite may have died before the signal was armed.
+        if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
+    };
+    #[expect(unsafe_code, reason = "only the child itself can set its parent-death signal")]
+    // SAFETY: the closure makes two async-signal-safe system calls and does not allocate.
+    unsafe {
+        command.pre_exec(arm);
+    }
+}
+
+/// Ctrl-C ends the runs that are under way, properly, and begins no other.
+pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<Running>) -> Result<(), Failure> {
+    let (stop, running) = (stop.clone(), running.clone());
+    signals::watch(move |_| {
+        stop.store(true, Ordering::SeqCst);
+        end(&running);
+    })
+}
+
+pub(crate) fn end(running: &Running) {
+    for pid in running.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        let _ = kill(*pid, Signal::SIGINT);
+    }
+}

@@ -1,0 +1,233 @@
+//! A suite's file: scenarios, and what must come of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use duress_engine::{Engine, Failure, SIM, assemble, files};
+use duress_scenario::{Override, Scenario};
+use serde::Deserialize;
+use serde_yaml::Value;
+
+/// No suite has more entries.
+const MOST: usize = 10_000;
+
+/// What is to be run.
+#[derive(Debug)]
+pub struct Suite {
+    /// The suite's name, by default that of its file.
+    pub name: String,
+    /// How often an entry that the infrastructure failed is tried again.
+    pub(crate) retries: u32,
+    pub(crate) entries: Vec<Entry>,
+}
+
+/// One scenario, and what must come of it.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    /// Its name in the suite, which no other has.
+    pub(crate) name: String,
+    pub(crate) scenario: PathBuf,
+    pub(crate) expect: Expect,
+    /// `local` or `sim`; the default if it isn't said.
+    pub(crate) world: Option<String>,
+    /// For how long to hunt; otherwise one run is made.
+    pub(crate) hunt: Option<String>,
+    pub(crate) seed: Option<u64>,
+    /// For how long clients work.
+    pub(crate) time: Option<String>,
+    pub(crate) set: Vec<String>,
+}
+
+impl Entry {
+    /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
+    /// a suite reports that before it starts.
+    pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
+        let wrong = |what: String| Failure::Usage(format!("{}: {what}", self.name));
+        if let (Some(_), Some(world)) = (&self.hunt, self.world.as_deref().filter(|world| *world != SIM)) {
+            return Err(wrong(format!("a hunt runs in the simulator, not in `world: {world}`; remove one of the two")));
+        }
+        let time = self.time.iter().map(|time| format!("time={time}"));
+        let changes = self.set.iter().cloned().chain(time).map(|change| Override::set(&change));
+        let changes: Vec<_> = changes.collect::<Result<_, _>>().map_err(|e| wrong(e.to_string()))?;
+        let (bytes, name) = (files::read(&self.scenario)?, self.scenario.display().to_string());
+        let scenario =
+            Scenario::parse_bytes(&bytes, &name, &changes, &engine.definitions()).map_err(|e| wrong(e.to_string()))?;
+        let Expect::Invalid(Some(judge)) = &self.expect else { return Ok(scenario) };
+        let judges = assemble::checkers(engine, &scenario, None);
+        let judges: Vec<&str> = judges.iter().map(|judge| judge.name()).chain(OTHERS).collect();
+        match judges.contains(&&**judge) {
+            true => Ok(scenario),
+            false => Err(wrong(format!("no judge of it is called {judge}; there are {}", judges.join(", ")))),
+        }
+    }
+}
+
+/// What can be found wrong besides.
+const OTHERS: [&str; 5] = ["log-patterns", "unavailable", "convergence", "panic", "limit"];
+
+/// What must come of an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Expect {
+    /// No promise is broken.
+    Valid,
+    /// This judge finds one broken; any, if none is named.
+    Invalid(Option<String>),
+    /// It may be broken until this day, because of this issue.
+    Known { issue: String, until: String },
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawSuite {
+    name: Option<String>,
+    retries: Option<u32>,
+    runs: Vec<RawEntry>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawEntry {
+    scenario: PathBuf,
+    name: Option<String>,
+    #[serde(default)]
+    expect: Value,
+    world: Option<String>,
+    hunt: Option<String>,
+    seed: Option<u64>,
+    time: Option<String>,
+    #[serde(default)]
+    set: BTreeMap<String, Value>,
+}
+
+/// Reads a suite. Its scenarios are named as the suite's folder sees them.
+pub fn read(file: &Path) -> Result<Suite, Failure> {
+    let bytes = files::read(file)?;
+    let wrong = |what: String| Failure::Usage(format!("{}: {what}", file.display()));
+    let raw: RawSuite = duress_yaml::from_slice(&bytes).map_err(|e| wrong(e.to_string()))?;
+    if raw.runs.is_empty() || raw.runs.len() > MOST {
+        return Err(wrong(format!("`runs` must have from 1 to {MOST} entries")));
+    }
+    let folder = file.parent().unwrap_or(Path::new(""));
+    let stem = |path: &Path| path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
+    let mut names = BTreeSet::new();
+    let mut entries = Vec::new();
+    for (at, raw) in raw.runs.into_iter().enumerate() {
+        let name = raw.name.unwrap_or_else(|| stem(&raw.scenario));
+        let wrong = |what: String| wrong(format!("runs[{at}] ({name}): {what}"));
+        if !names.insert(name.clone()) {
+            return Err(wrong("another entry has this name, too; give it a `name` of its own".into()));
+        }
+        let scenario = folder.join(&raw.scenario);
+        if !scenario.is_file() {
+            return Err(wrong(format!("there is no file {}", scenario.display())));
+        }
+        let set = raw.set.iter().map(|(key, value)| Ok(format!("{key}={}", plain(value)?)));
+        entries.push(Entry {
+            expect: expect(&raw.expect).map_err(wrong)?,
+            set: set.collect::<Result<_, String>>().map_err(wrong)?,
+            scenario,
+            name,
+            world: raw.world,
+            hunt: raw.hunt,
+            seed: raw.seed,
+            time: raw.time,
+        });
+    }
+    Ok(Suite { name: raw.name.unwrap_or_else(|| stem(file)), retries: raw.retries.unwrap_or(2), entries })
+}
+
+fn plain(value: &Value) -> Result<String, String> {
+    match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Bool(flag) => Ok(flag.to_string()),
+        Value::Number(number) => Ok(number.to_string()),
+        _ => Err("`set` takes texts, numbers, true and false".into()),
+    }
+}
+
+/// `valid`, `invalid`, `invalid: JUDGE`, or `known: ISSUE until YYYY-MM-DD`.
+fn expect(value: &Value) -> Result<Expect, String> {
+    const FORMS: &str = "`expect` is valid, invalid, {invalid: JUDGE} or {known: ISSUE until YYYY-MM-DD}";
+    let (word, more) = match value {
+        Value::Null => return Ok(Expect::Valid),
+        Value::String(text) => match text.split_once(':') {
+            Some((word, more)) => (word.trim(), Some(more.trim())),
+            None => (text.trim(), None),
+        },
+        Value::Mapping(map) if map.len() == 1 => {
+            let (word, more) = map.iter().next().ok_or(FORMS)?;
+            (word.as_str().ok_or(FORMS)?, Some(more.as_str().ok_or(FORMS)?))
+        }
+        _ => return Err(FORMS.into()),
+    };
+    match (word, more) {
+        ("valid", None) => Ok(Expect::Valid),
+        ("invalid", judge) => Ok(Expect::Invalid(judge.map(str::to_owned))),
+        ("known", Some(more)) => {
+            let (issue, until) = more.rsplit_once(" until ").ok_or(FORMS)?;
+            let day = humantime::parse_rfc3339_weak(&format!("{} 00:00:00", until.trim()));
+            day.map_err(|_| format!("{until} is no day such as 2027-01-31"))?;
+            Ok(Expect::Known { issue: issue.trim().into(), until: until.trim().into() })
+        }
+        _ => Err(FORMS.into()),
+    }
+}
+
+/// One part of several, by a hash of the entries' names: `hash:2/5` is the second of five.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Partition {
+    part: u64,
+    of: u64,
+}
+
+impl std::str::FromStr for Partition {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Partition, String> {
+        let parts = text.strip_prefix("hash:").and_then(|parts| parts.split_once('/'));
+        let numbers = parts.and_then(|(part, of)| Some((part.parse().ok()?, of.parse().ok()?)));
+        match numbers {
+            Some((part, of)) if part >= 1 && part <= of => Ok(Partition { part, of }),
+            _ => Err("it is hash:PART/PARTS, such as hash:2/5".into()),
+        }
+    }
+}
+
+impl Partition {
+    /// Whether an entry is in this part. It is in exactly one.
+    pub(crate) fn has(self, name: &str) -> bool {
+        duress_core::seed::Seed(0).derive(name).0 % self.of == self.part - 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(yaml: &str) -> Result<Expect, String> {
+        expect(&serde_yaml::from_str(yaml).unwrap())
+    }
+
+    #[test]
+    fn expectations_have_four_forms() {
+        assert_eq!(said("valid"), Ok(Expect::Valid));
+        assert_eq!(said("invalid"), Ok(Expect::Invalid(None)));
+        assert_eq!(said("{invalid: linearizable}"), Ok(Expect::Invalid(Some("linearizable".into()))));
+        let known = Expect::Known { issue: "https://x.example/7".into(), until: "2027-01-31".into() };
+        assert_eq!(said("{known: https://x.example/7 until 2027-01-31}"), Ok(known));
+        for wrong in ["maybe", "[1]", "{known: x}", "{known: x until tomorrow}", "{valid: x}"] {
+            assert!(said(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn every_entry_is_in_one_part() {
+        let parts: Vec<Partition> = (1..=3).map(|part| format!("hash:{part}/3").parse().unwrap()).collect();
+        for name in ["atc", "ring", "bank", "x1", "x2", "x3"] {
+            assert_eq!(parts.iter().filter(|part| part.has(name)).count(), 1, "{name}");
+        }
+        for wrong in ["2/5", "hash:0/5", "hash:6/5", "hash:1", "hash:a/b"] {
+            assert!(wrong.parse::<Partition>().is_err(), "{wrong}");
+        }
+    }
+}

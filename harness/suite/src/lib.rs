@@ -1,0 +1,20 @@
+//! Runs batches of scenarios and compares each result with an expectation.
+//!
+//! Each entry of a [`Suite`] runs in a child process of this program, so one failure cannot affect the others. Results
+//! are journaled as they arrive, which lets an interrupted suite resume. [`bisect`] finds the commit that broke a
+//! suite, and [`conformance`] checks scripted operations in the simulator and on real processes.
+
+pub mod bisect;
+mod children;
+pub mod conformance;
+mod entry;
+mod file;
+mod fingerprint;
+mod report;
+mod resume;
+mod runner;
+
+pub use entry::Done;
+pub use file::{Partition, Suite, read};
+pub use report::Outcome;
+pub use runner::{Options, Progress, run};

@@ -1,0 +1,73 @@
+//! A suite's journal, `suite.jsonl`, from which `--resume` takes the results that are still current.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::io::Write;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use duress_checker_api::Verdict;
+use serde::{Deserialize, Serialize};
+
+use crate::entry::Done;
+use crate::file::Entry;
+
+const FILE: &str = "suite.jsonl";
+
+/// One line of the journal.
+#[derive(Deserialize, Serialize)]
+struct Record {
+    #[serde(flatten)]
+    done: Done,
+    /// The hash of the entry's inputs when the suite started. A result without one is never reused.
+    #[serde(default)]
+    fingerprint: Option<String>,
+}
+
+/// The journal of the running suite.
+pub(crate) struct Journal(Mutex<File>);
+
+impl Journal {
+    pub(crate) fn create(directory: &Path) -> io::Result<Journal> {
+        Ok(Journal(Mutex::new(File::options().create(true).append(true).open(directory.join(FILE))?)))
+    }
+
+    pub(crate) fn append(&self, done: &Done, fingerprint: Option<&str>) -> io::Result<()> {
+        let line = serde_json::to_string(&Record { done: done.clone(), fingerprint: fingerprint.map(String::from) })?;
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all((line + "\n").as_bytes())
+    }
+}
+
+/// The definite results of an earlier suite, by entry name.
+#[derive(Default)]
+pub(crate) struct Previous(BTreeMap<String, Record>);
+
+impl Previous {
+    /// Reads the journal in `directory`. A missing file or a line that a crash has cut off only means more to run.
+    pub(crate) fn read(directory: &Path) -> Previous {
+        let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
+        let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Record>(line).ok());
+        let definite = records.filter(|record| record.done.verdict != Verdict::Unknown);
+        Previous(definite.map(|record| (record.done.name.clone(), record)).collect())
+    }
+
+    /// For each entry the result that can be reused, and the names of the entries whose results are out of date.
+    pub(crate) fn reusable(
+        mut self,
+        entries: &[Entry],
+        fingerprints: &[Option<String>],
+    ) -> (Vec<Option<Done>>, Vec<String>) {
+        let mut outdated = Vec::new();
+        let reuse = |(entry, fingerprint): (&Entry, &Option<String>)| {
+            let record = self.0.remove(&entry.name)?;
+            if fingerprint.is_some() && record.fingerprint == *fingerprint {
+                return Some(record.done);
+            }
+            outdated.push(entry.name.clone());
+            None
+        };
+        let reused = entries.iter().zip(fingerprints).map(reuse).collect();
+        (reused, outdated)
+    }
+}

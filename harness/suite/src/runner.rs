@@ -1,0 +1,234 @@
+//! Runs a suite's entries in parallel, within limits on time and memory.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use duress_checker_api::Verdict;
+use duress_engine::{Engine, Failure, RunDir};
+use duress_report::ci::Told;
+use procfs_core::{FromRead, Meminfo};
+use serde_json::json;
+
+use crate::children::{Running, end, stop_on_signal};
+use crate::entry::{Done, carry_out, not_done};
+use crate::file::{Entry, Partition, Suite};
+use crate::fingerprint::Fingerprinter;
+use crate::report::{Outcome, page};
+use crate::resume::{Journal, Previous};
+
+/// The settings of a suite run.
+#[derive(Debug)]
+pub struct Options {
+    /// The number of entries that run at a time. The default is half the cores.
+    pub jobs: Option<u16>,
+    /// The time limit of the whole suite.
+    pub time: Option<Duration>,
+    /// The free memory, in bytes, that an entry needs to start while others are running.
+    pub memory: Option<u64>,
+    /// The subset of entries to run.
+    pub partition: Option<Partition>,
+    /// Whether to reuse the previous results of unchanged entries.
+    pub resume: bool,
+    /// The folder in which runs are stored.
+    pub out: PathBuf,
+    /// Whether to write `report.html`.
+    pub html_report: bool,
+    /// Whether to emit [`Progress::CiReports`], which reads every finished entry's scenario file.
+    pub ci_reports: bool,
+}
+
+/// A progress event. Worker threads may emit events concurrently.
+pub enum Progress<'a> {
+    /// The entries are validated and about to run.
+    Started {
+        /// The suite's name.
+        name: &'a str,
+        /// The number of selected entries.
+        count: usize,
+        /// The number of entries whose previous result is reused.
+        reused: usize,
+        /// The names of entries whose previous result is out of date.
+        outdated: &'a [String],
+        /// The suite's run directory.
+        directory: &'a Path,
+    },
+    /// An entry has a result, new or reused.
+    Finished(&'a Done),
+    /// The CI reports of all entries that have finished so far.
+    CiReports(Vec<Told>),
+}
+
+/// Runs a suite. A termination signal stops the running entries and skips the rest.
+pub fn run(
+    engine: &Engine,
+    mut suite: Suite,
+    options: &Options,
+    progress: &(dyn Fn(Progress<'_>) + Sync),
+) -> Result<Outcome, Failure> {
+    let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.has(&entry.name));
+    let mut fingerprinter = Fingerprinter::new(&options.out);
+    let mut fingerprints = Vec::new();
+    for entry in &suite.entries {
+        let scenario = entry.resolve(engine)?;
+        if is_selected(entry) {
+            fingerprints.push(fingerprinter.of(engine, entry, &scenario));
+        }
+    }
+    suite.entries.retain(is_selected);
+    let folder = format!("{}-suite", suite.name);
+    let failed = |e| Failure::infrastructure(&format!("can't make a directory in {}", options.out.display()), e);
+    let previous = RunDir::latest(&options.out.join(&folder)).filter(|_| options.resume);
+    let previous = previous.map(|previous| Previous::read(previous.path())).unwrap_or_default();
+    let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
+    let directory = RunDir::create_unlinked(engine, &options.out, &folder)?;
+    let journal = Journal::create(directory.path()).map_err(failed)?;
+    // Reused results are recorded before `latest` moves, so that no kill can lose them.
+    for (done, fingerprint) in reused.iter().zip(&fingerprints) {
+        done.iter().try_for_each(|done| journal.append(done, fingerprint.as_deref())).map_err(failed)?;
+    }
+    directory.make_latest(engine);
+    let stop = Arc::new(AtomicBool::new(false));
+    let running: Arc<Running> = Arc::default();
+    stop_on_signal(&stop, &running)?;
+    let work = Work {
+        engine,
+        options,
+        progress,
+        suite: &suite,
+        stop: &stop,
+        running: &running,
+        began: Instant::now(),
+        journal,
+        fingerprints: &fingerprints,
+    };
+    progress(Progress::Started {
+        name: &suite.name,
+        count: suite.entries.len(),
+        reused: reused.iter().flatten().count(),
+        outdated: &outdated,
+        directory: directory.path(),
+    });
+    let done = work.all(reused);
+    let verdict = done.iter().map(|done| done.verdict).max().unwrap_or(Verdict::Valid);
+    let class = done.iter().filter(|done| done.verdict == verdict).filter_map(|done| done.class).max();
+    if options.html_report {
+        page(engine, &suite, &done, &directory, &options.out);
+    }
+    let brief = json!({ "verdict": verdict, "class": class });
+    std::fs::write(directory.path().join("suite.json"), format!("{brief}\n")).map_err(failed)?;
+    Ok(Outcome { suite, entries: done, verdict, class, directory })
+}
+
+/// Entries on their way.
+struct Work<'a> {
+    engine: &'a Engine,
+    options: &'a Options,
+    progress: &'a (dyn Fn(Progress<'_>) + Sync),
+    suite: &'a Suite,
+    stop: &'a AtomicBool,
+    running: &'a Running,
+    began: Instant,
+    journal: Journal,
+    /// The fingerprint of each entry, in the suite's order.
+    fingerprints: &'a [Option<String>],
+}
+
+impl Work<'_> {
+    /// Runs, in the suite's order, every entry that has no result in `reused`.
+    fn all(&self, reused: Vec<Option<Done>>) -> Vec<Done> {
+        reused.iter().flatten().for_each(|done| (self.progress)(Progress::Finished(done)));
+        let entries = &self.suite.entries;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let jobs = self.options.jobs.map_or(cores.div_ceil(2), usize::from).min(entries.len().max(1));
+        let next = AtomicUsize::new(0);
+        self.report_progress(&reused);
+        let done = Mutex::new(reused.clone());
+        let over = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let workers: Vec<_> = (0..jobs)
+                .map(|_| {
+                    scope.spawn(|| {
+                        loop {
+                            let at = next.fetch_add(1, Ordering::SeqCst);
+                            let Some(entry) = entries.get(at) else { break };
+                            if reused[at].is_some() {
+                                continue;
+                            }
+                            let result = self.one(entry);
+                            self.note(at, &result);
+                            let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
+                            done[at] = Some(result);
+                            self.report_progress(&done);
+                        }
+                    })
+                })
+                .collect();
+            scope.spawn(|| self.watch(&over));
+            workers.into_iter().for_each(|worker| drop(worker.join()));
+            over.store(true, Ordering::SeqCst);
+        });
+        let done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        entries
+            .iter()
+            .zip(done)
+            .map(|(entry, done)| done.unwrap_or_else(|| not_done(entry, "It was not begun.")))
+            .collect()
+    }
+
+    /// Emits the CI reports of the finished entries.
+    fn report_progress(&self, done: &[Option<Done>]) {
+        if self.options.ci_reports {
+            let finished =
+                self.suite.entries.iter().zip(done).filter_map(|(entry, done)| Some(done.as_ref()?.told(entry)));
+            (self.progress)(Progress::CiReports(finished.collect()));
+        }
+    }
+
+    /// Ends what is under way when time is over.
+    fn watch(&self, over: &AtomicBool) {
+        while !over.load(Ordering::SeqCst) {
+            if self.is_late() && !self.stop.swap(true, Ordering::SeqCst) {
+                end(self.running);
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    fn is_late(&self) -> bool {
+        self.options.time.is_some_and(|time| self.began.elapsed() >= time)
+    }
+
+    /// Waits for memory, unless nobody is there who could give any back.
+    fn wait_for_memory(&self) {
+        let others = || !self.running.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
+        while self.options.memory.is_some_and(|asked| available().is_some_and(|free| free < asked)) && others() {
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    }
+
+    fn one(&self, entry: &Entry) -> Done {
+        self.wait_for_memory();
+        let stop = || self.stop.load(Ordering::SeqCst);
+        if stop() {
+            let why =
+                if self.is_late() { "Time was over before it began." } else { "The suite was ended before it began." };
+            return not_done(entry, why);
+        }
+        carry_out(entry, &self.options.out, self.suite.retries, self.running, &stop)
+    }
+
+    /// Records and reports the result of the entry at index `at`.
+    fn note(&self, at: usize, done: &Done) {
+        if let Err(error) = self.journal.append(done, self.fingerprints[at].as_deref()) {
+            self.engine.warn(&format!("what came of {} is not kept: {error}", done.name));
+        }
+        (self.progress)(Progress::Finished(done));
+    }
+}
+
+/// Memory that can be had without swapping, in bytes: proc(5).
+fn available() -> Option<u64> {
+    Meminfo::from_file("/proc/meminfo").ok()?.mem_available
+}

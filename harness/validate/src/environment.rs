@@ -1,0 +1,81 @@
+//! Rules that are no matter of the target alone: what its clients rely on, and what machines and networks do.
+
+use std::thread;
+use std::time::Duration;
+
+use duress_core::plugin::Rule;
+use duress_scenario::Scenario;
+use nix::time::{ClockId, clock_gettime};
+
+/// Linux repeats a lost packet of TCP after this at the soonest (`TCP_RTO_MIN`).
+const RETRANSMISSION: Duration = Duration::from_millis(200);
+
+/// What holds of a scenario besides what its target says of itself.
+pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
+    let facts = scenario.target.facts();
+    let unfenced = scenario.workload.kind() == "lock" && !scenario.workload.options.flag("fencing");
+    let hasty = !facts.notice.is_zero() && facts.notice < RETRANSMISSION;
+    let drifts = facts.clock_drift_ppm.is_some_and(|bound| drift() > f64::from(bound));
+    let rule = |holds: bool, rule| holds.then_some(rule);
+    [
+        rule(
+            unfenced,
+            Rule::breaks(
+                "locks are not fenced, so whoever held one may still act when another has it",
+                "a client that stands still doesn't notice that its lease is over, and nobody else can tell",
+            ),
+        ),
+        rule(
+            hasty,
+            Rule::costs(
+                "a node is taken for dead after less than 200 ms of silence, so one lost packet can be enough",
+                "TCP repeats what was lost after 200 ms at the soonest",
+            ),
+        ),
+        rule(
+            drifts,
+            Rule::breaks(
+                "this machine's clock alone is further off than the bound on what clocks may differ",
+                "what rests on a bound holds while it does",
+            ),
+        ),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+/// By how many parts per million this machine's oscillator is off, as far as its kernel knows: so much it corrects the
+/// rate of the clock that programs read. The least of a few short looks, for each may be disturbed.
+fn drift() -> f64 {
+    const LOOK: Duration = Duration::from_millis(20);
+    let read = |clock| clock_gettime(clock).map(Duration::from).unwrap_or_default().as_secs_f64();
+    let both = || (read(ClockId::CLOCK_MONOTONIC), read(ClockId::CLOCK_MONOTONIC_RAW));
+    let look = |_| {
+        let first = both();
+        thread::sleep(LOOK);
+        let last = both();
+        ((last.0 - first.0) / (last.1 - first.1) - 1.0).abs() * 1e6
+    };
+    (0..3).map(look).fold(f64::INFINITY, f64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_surrounds_a_target_has_rules_too() {
+        let breaks = |text: &str| -> Vec<bool> {
+            let scenario =
+                Scenario::parse(text, "test", &[], &duress_engine::Engine::from(duress_bundled::TARGETS).definitions())
+                    .unwrap();
+            rules(&scenario).iter().map(|rule| rule.breaks).collect()
+        };
+        assert!(breaks("target: paxos").is_empty());
+        assert_eq!(breaks("{target: paxos, workload: {kind: lock, fencing: false}}"), [true]);
+        assert_eq!(breaks("{target: {kind: paxos, election_timeout: 150ms, heartbeat: 20ms}}"), [false]);
+        // No oscillator is exact to nothing, and none is off by a tenth.
+        assert!(drift() < 100_000.0);
+    }
+}

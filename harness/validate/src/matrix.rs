@@ -1,0 +1,117 @@
+//! Every setting of some options: which are safe, which are not, and what each costs.
+
+use duress_engine::Failure;
+use duress_engine::simulation::simulator;
+use duress_hunt::Case;
+
+use crate::metrics::Figures;
+use crate::trial::{LoadVariant, Trial, Trials};
+
+/// No more settings are tried.
+const MOST: usize = 400;
+
+/// An option and its values, in order.
+pub struct Axis {
+    /// The option's name, without `target.`.
+    pub name: String,
+    /// The values to try.
+    pub values: Vec<String>,
+}
+
+impl Axis {
+    /// `read_quorum=1..3`, `failover=timeout|vote`.
+    fn parse(text: &str) -> Option<Axis> {
+        let (name, values) = text.split_once('=')?;
+        let range = values.split_once("..").map(|(from, to)| (from.parse::<i64>(), to.parse::<i64>()));
+        let values = match range {
+            Some((Ok(from), Ok(to))) if from <= to && to - from < MOST as i64 => {
+                (from..=to).map(|n| n.to_string()).collect()
+            }
+            Some(_) => return None,
+            None => values.split('|').map(str::to_owned).collect(),
+        };
+        Some(Axis { name: name.trim_start_matches("target.").to_owned(), values })
+    }
+}
+
+/// One setting, and what came of it.
+pub struct Cell {
+    /// The value on each axis.
+    pub settings: Vec<String>,
+    /// Why there is no such configuration, or what came of it.
+    pub came: Result<(Trial, Figures), String>,
+}
+
+impl Cell {
+    /// The verdict's label, or `-` for an impossible configuration.
+    pub fn word(&self) -> &'static str {
+        self.came.as_ref().map_or("-", |(trial, _)| trial.came().word())
+    }
+
+    /// The reason for the verdict.
+    pub fn words(&self) -> String {
+        match &self.came {
+            Err(why) => why.clone(),
+            Ok((trial, _)) => match trial.kept.first() {
+                Some(found) => found.summary(),
+                None => duress_hunt::statistics::in_words(0, trial.hunted.clean()),
+            },
+        }
+    }
+}
+
+/// Parses the axes of a matrix, and refuses one with too many cells.
+pub fn parse(axes: &[String]) -> Result<Vec<Axis>, Failure> {
+    let wrong = |text: &String| {
+        Failure::Usage(format!("--matrix {text}: say OPTION=FROM..TO or OPTION=ONE|OTHER, such as read_quorum=1..3"))
+    };
+    let axes = axes.iter().map(|text| Axis::parse(text).ok_or_else(|| wrong(text))).collect::<Result<Vec<_>, _>>()?;
+    let count = cell_count(&axes);
+    if count > MOST {
+        return Err(Failure::Usage(format!("--matrix has {count} settings; at most {MOST} are tried")));
+    }
+    Ok(axes)
+}
+
+/// The number of combinations of the axes' values.
+pub fn cell_count(axes: &[Axis]) -> usize {
+    axes.iter().map(|axis| axis.values.len()).product()
+}
+
+/// Hunts every combination. The last axis varies fastest.
+pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &Trials) -> Result<Vec<Cell>, Failure> {
+    let mut cells = Vec::new();
+    for number in 0..cell_count(axes) {
+        let mut rest = number;
+        let mut settings: Vec<String> = Vec::new();
+        for axis in axes.iter().rev() {
+            settings.insert(0, axis.values[rest % axis.values.len()].clone());
+            rest /= axis.values.len();
+        }
+        let chosen = axes.iter().zip(&settings).map(|(axis, value)| format!("target.{}={value}", axis.name));
+        let came = match load(chosen.collect()) {
+            Err(Failure::Usage(why)) => Err(why.lines().next().unwrap_or_default().to_owned()),
+            Err(other) => return Err(other),
+            Ok(scenario) => {
+                // One run with every fault of the scenario says what a setting costs.
+                let costs = Figures::of(&simulator(&trials.engine).simulate(&Case::of(&scenario)));
+                Ok((trials.try_out(&scenario, &settings.join("-"), false)?, costs))
+            }
+        };
+        cells.push(Cell { settings, came });
+    }
+    Ok(cells)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn axes_are_ranges_or_lists() {
+        let values = |text| Axis::parse(text).map(|axis| (axis.name, axis.values.join(" ")));
+        assert_eq!(values("read_quorum=1..3"), Some(("read_quorum".into(), "1 2 3".into())));
+        assert_eq!(values("target.failover=vote|timeout"), Some(("failover".into(), "vote timeout".into())));
+        assert_eq!((values("nodes"), values("nodes=3..1"), values("nodes=1..x")), (None, None, None));
+    }
+}

@@ -1,0 +1,74 @@
+//! What clients experienced in a run, in a few figures, and the same over many runs.
+
+use duress_checker_api::{Judge, Run, Settings};
+use duress_core::history::{Outcome, Time};
+use duress_health::stats::Stats;
+use duress_sim::SimRun;
+
+/// What one run cost its clients; latencies are medians of what succeeded.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Figures {
+    /// The median read latency.
+    pub read_ms: f64,
+    /// The median write latency.
+    pub change_ms: f64,
+    /// The longest time without a success.
+    pub outage_ms: f64,
+    /// Messages between nodes for each operation.
+    pub messages: f64,
+}
+
+impl Figures {
+    pub(crate) fn of(simulated: &SimRun) -> Figures {
+        let Ok(run) = Run::new(&simulated.events, false) else { return Figures::default() };
+        let median = |reads: bool| {
+            let chosen = run.operations.iter().filter(|o| o.outcome == Outcome::Ok && o.op.f.reads() == reads);
+            let mut took: Vec<u64> = chosen.filter_map(|o| Some(o.ended()?.0 - o.began().0)).collect();
+            took.sort_unstable();
+            took.get(took.len() / 2).map_or(0.0, |ns| *ns as f64 / 1e6)
+        };
+        let stats = Stats { min_ok: 0 }.judge(&run, &Settings::default());
+        Figures {
+            read_ms: median(true),
+            change_ms: median(false),
+            outage_ms: stats.figures.get("longest_outage_ms").copied().unwrap_or_default(),
+            messages: simulated.stats.messages as f64 / simulated.stats.operations.max(1) as f64,
+        }
+    }
+}
+
+/// Of each client host, how many reads and changes that it began in a span were answered, and how many were not.
+pub(crate) fn answered(simulated: &SimRun, from: Time, to: Time) -> Vec<(String, [u64; 2], [u64; 2])> {
+    let Ok(run) = Run::new(&simulated.events, false) else { return Vec::new() };
+    let mut hosts: std::collections::BTreeMap<String, ([u64; 2], [u64; 2])> = std::collections::BTreeMap::new();
+    for operation in run.operations.iter().filter(|o| o.began() >= from && o.began() < to && !o.op.is_probe()) {
+        let Some(client) = &operation.client else { continue };
+        let (reads, changes) = hosts.entry(client.host.to_string()).or_default();
+        // A refusal is an answer, and not the service's: nothing came of the operation.
+        let served = operation.outcome == Outcome::Ok || operation.error_name() == Some("cas-mismatch");
+        let counts = if operation.op.f.reads() { reads } else { changes };
+        counts[usize::from(!served)] += 1;
+    }
+    hosts.into_iter().map(|(host, (reads, changes))| (host, reads, changes)).collect()
+}
+
+/// A mean, and how far the true one may be from it at 95 % confidence: 1.96 standard errors.
+pub(crate) fn mean(values: &[f64]) -> (f64, f64) {
+    let count = values.len().max(1) as f64;
+    let mean = values.iter().sum::<f64>() / count;
+    let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0).max(1.0);
+    (mean, 1.96 * (variance / count).sqrt())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn means_have_bounds() {
+        assert_eq!(mean(&[3.0, 3.0, 3.0]), (3.0, 0.0));
+        let (mean, bound) = mean(&[1.0, 2.0, 3.0, 4.0]);
+        assert!(mean == 2.5 && (bound - 1.265).abs() < 0.001, "{bound}");
+        assert_eq!(super::mean(&[]), (0.0, 0.0));
+    }
+}

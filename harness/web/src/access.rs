@@ -1,0 +1,79 @@
+//! Access control and security headers.
+
+use std::net::IpAddr;
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use duress_engine::Failure;
+
+use crate::state::Shared;
+
+/// The content security policy of stored files. `sandbox` without `allow-same-origin` gives a report an opaque origin, and
+/// the rest permits only what a self-contained report needs.
+const STORED_FILE_POLICY: &str = "sandbox allow-scripts; default-src 'none'; style-src 'unsafe-inline'; \
+    script-src 'unsafe-inline'; img-src data:; form-action 'none'; base-uri 'none'; frame-ancestors 'self'";
+/// The policy of the server's own pages: no other page may frame their buttons.
+const OWN_PAGE_POLICY: &str = "frame-ancestors 'none'";
+
+/// A number that nobody can guess.
+pub(crate) fn random() -> Result<u64, Failure> {
+    let mut bytes = [0; 8];
+    let read =
+        std::fs::File::open("/dev/urandom").and_then(|mut file| std::io::Read::read_exact(&mut file, &mut bytes));
+    read.map(|()| u64::from_ne_bytes(bytes)).map_err(|e| Failure::infrastructure("there is no randomness", e))
+}
+
+/// Lets in who may: on this machine who names it as such; elsewhere who knows the token.
+pub(crate) async fn admit(State(served): Shared, request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    if !served.guarded && !names_this_machine(headers) {
+        return (StatusCode::FORBIDDEN, "ask for it by the address that it printed").into_response();
+    }
+    let cookie = format!("duress={}", served.secret);
+    let text = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let known = text(header::COOKIE).split("; ").any(|one| one == cookie);
+    if served.guarded && !known {
+        if !request.uri().query().unwrap_or_default().split('&').any(|one| one == format!("token={}", served.secret)) {
+            return (StatusCode::FORBIDDEN, "this needs the address with the token that it printed").into_response();
+        }
+        let mut answer = Redirect::to("/").into_response();
+        // Not `Strict`: a link from one sandboxed report to another counts as cross-site.
+        if let Ok(value) = HeaderValue::from_str(&format!("{cookie}; HttpOnly; SameSite=Lax; Path=/")) {
+            answer.headers_mut().insert(header::SET_COOKIE, value);
+        }
+        return answer;
+    }
+    let policy = if request.uri().path().starts_with("/runs/") { STORED_FILE_POLICY } else { OWN_PAGE_POLICY };
+    let mut answer = next.run(request).await;
+    answer.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    answer.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
+    answer
+}
+
+/// Whether a request was made for an address of this machine: another site's name that leads here is none.
+fn names_this_machine(headers: &HeaderMap) -> bool {
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let Some(host) = format!("http://{host}").parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)) else {
+        return false;
+    };
+    host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_this_machine_are_answered_to() {
+        let named = |host: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::HOST, HeaderValue::from_str(host).unwrap());
+            names_this_machine(&headers)
+        };
+        assert!(named("127.0.0.1:8080") && named("localhost") && named("[::1]:80"));
+        assert!(!named("evil.example:8080") && !named("127.0.0.1.evil.example") && !named("") && !named("10.0.0.1"));
+    }
+}

@@ -1,0 +1,131 @@
+//! Handlers that start a child process: bundle, run again and replay.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::process::Stdio;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Form, Path, State};
+use axum::http::{StatusCode, header};
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use duress_engine::{Engine, Failure, RunDir, program, scenario};
+use serde::Deserialize;
+
+use crate::access::random;
+use crate::pages;
+use crate::state::Shared;
+
+/// The run as one file. It is made anew, by a process of this program.
+pub(crate) async fn bundle(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
+    let Some(directory) = served.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
+    let name = format!("duress-{scenario}-{time}.zip");
+    // A new private folder: in a shared one, another user could plant a link under the file's name.
+    let folder = random().ok().map(|random| std::env::temp_dir().join(format!("duress-bundle-{random:016x}")));
+    let Some(folder) = folder.filter(|folder| DirBuilder::new().mode(0o700).create(folder).is_ok()) else {
+        return (StatusCode::INTERNAL_SERVER_ERROR, "can't create a temporary folder").into_response();
+    };
+    let made = async {
+        let mut command = tokio::process::Command::new(std::env::current_exe().ok()?);
+        command.arg("bundle").arg(directory).arg("-o").arg(folder.join(&name));
+        // A received scenario can name any file of this machine.
+        command.args((!served.allow_programs).then_some("--no-files"));
+        let ended = command.stdout(Stdio::null()).stdin(Stdio::null()).status().await.ok()?;
+        let bytes = tokio::fs::read(folder.join(&name)).await.ok()?;
+        ended.success().then_some(bytes)
+    };
+    let bytes = made.await;
+    let _ = tokio::fs::remove_dir_all(&folder).await;
+    let Some(bytes) = bytes else { return (StatusCode::INTERNAL_SERVER_ERROR, "it can't be bundled").into_response() };
+    let name = format!("attachment; filename=\"{name}\"");
+    ([(header::CONTENT_TYPE, "application/zip".to_owned()), (header::CONTENT_DISPOSITION, name)], Body::from(bytes))
+        .into_response()
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Again {
+    secret: String,
+    scenario: String,
+    time: String,
+}
+
+/// Asks for the same run again, in a process that outlives this one.
+pub(crate) async fn again(State(served): Shared, Form(asked): Form<Again>) -> Response {
+    if asked.secret != served.secret {
+        return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
+    }
+    let Some(file) = served.store.file(&asked.scenario, &asked.time, "scenario.yaml") else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let Ok(run) = RunDir::open(file.parent().unwrap_or(&file)) else { return StatusCode::NOT_FOUND.into_response() };
+    if let Err((status, reason)) = may_run(&served.engine, &run, served.allow_programs) {
+        return (status, Html(pages::said("The run was not started", &reason))).into_response();
+    }
+    let simulated = run.is_simulated();
+    let began = std::env::current_exe().and_then(|program| {
+        let mut command = tokio::process::Command::new(program);
+        command.arg("run").arg(&file).arg("--out").arg(served.store.path());
+        if simulated {
+            command.args(["--world", "sim"]);
+        }
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        command.spawn()
+    });
+    match began {
+        Ok(mut child) => {
+            tokio::spawn(async move { child.wait().await });
+            Redirect::to("/").into_response()
+        }
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("it can't be started: {error}")).into_response(),
+    }
+}
+
+/// Refuses a stored scenario that is unreadable, or that runs programs without the user's consent.
+fn may_run(engine: &Engine, run: &RunDir, allow_programs: bool) -> Result<(), (StatusCode, String)> {
+    let unreadable = |failure: Failure| (StatusCode::UNPROCESSABLE_ENTITY, failure.to_string());
+    let scenario = scenario::stored(engine, run).map_err(unreadable)?;
+    if allow_programs || engine.target_of(&scenario).map_err(unreadable)?.programs().is_none() {
+        return Ok(());
+    }
+    let reason = format!(
+        "This scenario runs programs with your permissions. Read it below. To allow that, restart `{} serve` with \
+         --allow-programs.\n\n{}",
+        program::name(),
+        scenario.to_yaml()
+    );
+    Err((StatusCode::FORBIDDEN, reason))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Replayed {
+    secret: String,
+    run: String,
+    file: String,
+}
+
+/// No finding takes longer to be repeated.
+const REPLAY: Duration = Duration::from_secs(120);
+
+/// Repeats a finding in the simulator, and shows what was said.
+pub(crate) async fn replay(State(served): Shared, Form(asked): Form<Replayed>) -> Response {
+    if asked.secret != served.secret {
+        return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
+    }
+    let file = asked.run.split_once('/').and_then(|(scenario, time)| served.store.file(scenario, time, &asked.file));
+    let Some(file) = file.filter(|file| file.extension().is_some_and(|kind| kind == "yaml")) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let said = async {
+        let mut command = tokio::process::Command::new(std::env::current_exe()?);
+        command.arg("replay").arg(&file).stdin(Stdio::null()).kill_on_drop(true);
+        command.output().await
+    };
+    match tokio::time::timeout(REPLAY, said).await {
+        Ok(Ok(output)) => {
+            let said = [output.stdout, output.stderr].concat();
+            Html(pages::said(&file.display().to_string(), &String::from_utf8_lossy(&said))).into_response()
+        }
+        Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "it takes too long").into_response(),
+    }
+}

@@ -1,0 +1,159 @@
+//! The pages of `duress serve` that no run has written.
+
+use std::time::Duration;
+
+use duress_engine::Engine;
+use duress_fault::Kind;
+use duress_report::ci::encoded;
+use duress_report::html::STYLE;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use crate::store::{Search, Stored};
+
+/// So many runs stand on a page.
+const SHOWN: usize = 200;
+
+const OUTCOMES: [&str; 6] = ["bug", "unavailable", "inconclusive", "infrastructure", "ok", "unfinished"];
+
+fn page(title: &str, body: Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                link rel="icon" href="data:,";
+                title { (title) }
+                style { (PreEscaped(STYLE)) }
+            }
+            body { (body) }
+        }
+    };
+    duress_report::html::finish(page)
+}
+
+/// The runs that fit a search.
+pub(crate) fn list(engine: &Engine, runs: &[Stored], search: &Search, took: Duration, secret: &str) -> String {
+    let body = html! {
+        main {
+            h1 { "Runs" }
+            (search_form(engine, search, runs.len(), took))
+            form action="/compare" {
+                table class="list" {
+                    tr { th { "when (UTC)" } th { "scenario" } th { "outcome" } th {} th { "compare" } }
+                    @for run in runs.iter().skip(search.page * SHOWN).take(SHOWN) { (row(run)) }
+                }
+                @if runs.is_empty() { p { "There is none." } }
+                button { "Compare two" }
+            }
+            @for (action, field) in [("again", "scenario"), ("replay", "run")] {
+                form id=(action) method="post" action={ "/" (action) } {
+                    input type="hidden" name="secret" value=(secret);
+                    input type="hidden" name=(field);
+                }
+            }
+        }
+        @if runs.len() > (search.page + 1) * SHOWN {
+            main { p { a href=(next_page_url(search)) { "older ones" } } }
+        }
+    };
+    page("Duress: runs", body)
+}
+
+fn search_form(engine: &Engine, search: &Search, found: usize, took: Duration) -> Markup {
+    let targets = engine.targets().map(|kit| kit.target().name());
+    html! {
+        form class="search" {
+            input type="search" name="q" value=(search.q) placeholder="words of the scenario" aria-label="words" autofocus;
+            (choice("outcome", &search.outcome, OUTCOMES.into_iter()))
+            (choice("target", &search.target, targets))
+            (choice("fault", &search.fault, Kind::ALL.iter().map(|(kind, _)| kind.name())))
+            @for (name, day) in [("from", &search.from), ("to", &search.to)] {
+                " " label { (name) " " input type="date" name=(name) value=(day); }
+            }
+            " " button { "Find" }
+            " " span class="subject" { (format!("{found} found in {:.0} ms", took.as_secs_f64() * 1e3)) }
+        }
+    }
+}
+
+/// One row of the list. The store admits no quotes or backslashes in names, so they are safe in the inline handlers.
+fn row(run: &Stored) -> Markup {
+    let Stored { scenario, time, .. } = run;
+    let verdict = run.verdict.map_or("unknown".into(), |verdict| verdict.to_string());
+    let place = format!("{scenario}/{time}");
+    let open = if run.verdict.is_some() || run.outcome != "unfinished" {
+        format!("/runs/{place}/report.html")
+    } else {
+        format!("/live/{place}")
+    };
+    html! {
+        tr class=(verdict) {
+            td { (time) }
+            td { a href=(open) { (scenario) } }
+            td { b { (run.outcome) } }
+            td {
+                a href={ "/bundle/" (place) } { "bundle" }
+                " " a href={ "/runs/" (place) "/scenario.yaml" } { "scenario" }
+                " " button form="again" name="time" value=(time) onclick={ "this.form.scenario.value='" (scenario) "'" } {
+                    "run again"
+                }
+                @if let Some(file) = &run.finding {
+                    " " button form="replay" name="file" value=(file) onclick={ "this.form.run.value='" (place) "'" } {
+                        "replay"
+                    }
+                }
+            }
+            td { input type="radio" name="run" value=(place); " " input type="radio" name="with" value=(place); }
+        }
+    }
+}
+
+fn next_page_url(search: &Search) -> String {
+    let Search { q, outcome, target, fault, from, to, .. } = search;
+    let asked = [("q", q), ("outcome", outcome), ("target", target), ("fault", fault), ("from", from), ("to", to)];
+    let asked = asked.iter().filter(|(_, value)| !value.is_empty());
+    let asked: String = asked.map(|(name, value)| format!("{name}={}&", encoded(value))).collect();
+    format!("/?{asked}page={}", search.page + 1)
+}
+
+/// A list of which one can be chosen, or none.
+fn choice<'n>(name: &str, chosen: &str, all: impl Iterator<Item = &'n str>) -> Markup {
+    html! {
+        " " select name=(name) aria-label=(name) {
+            option value="" { "any " (name) }
+            @for one in all { option selected[one == chosen] { (one) } }
+        }
+    }
+}
+
+/// What a program said.
+pub(crate) fn said(title: &str, words: &str) -> String {
+    page(title, html! { main { h1 { (title) } pre { (words) } p { a href="/" { "All runs" } } } })
+}
+
+/// Two reports beside each other.
+pub(crate) fn compare(one: &str, other: &str) -> String {
+    let body = html! {
+        div style="display:flex;height:100vh" {
+            @for run in [one, other] {
+                iframe src={ "/runs/" (run) "/report.html" } title=(run)
+                    style="flex:1;border:0;border-right:1px solid #8888" {}
+            }
+        }
+    };
+    page("Duress: two runs", body)
+}
+
+/// A run while it goes on.
+pub(crate) fn live(run: &str) -> String {
+    let body = html! {
+        main {
+            h1 { (run) }
+            p class="subject" { "Under way. " a href="/" { "All runs" } }
+            table class="facts" id="seen" data-run=(run) {}
+            script { (PreEscaped(include_str!("live.js"))) }
+        }
+    };
+    page(&format!("Duress: {run}"), body)
+}

@@ -1,0 +1,181 @@
+//! Which runs of a store may go, when there are too many of them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use duress_checker_api::Verdict;
+use duress_engine::{Engine, RunDir, run_dir};
+
+use crate::store::{Search, Store, Stored};
+
+/// Runs in which something went wrong stay this many times longer.
+const LONGER: u32 = 10;
+/// A run without results counts as running until its history has not been written to for this long.
+const UNDER_WAY: Duration = Duration::from_secs(24 * 3600);
+
+/// How much is kept. Each scenario always keeps its newest finished run and the target of `latest`. A directory that the
+/// user has renamed is neither counted nor removed.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    /// No run older than this; those that failed ten times as long.
+    pub age: Option<Duration>,
+    /// So many runs.
+    pub runs: Option<usize>,
+    /// So many bytes.
+    pub bytes: Option<u64>,
+}
+
+/// What retention needs to know of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Kept {
+    scenario: String,
+    time: String,
+    /// Whether it was valid; the others are worth more.
+    passed: bool,
+    finished: bool,
+    /// Whether it is still running or is the target of `latest`.
+    in_use: bool,
+    age: Duration,
+    bytes: u64,
+}
+
+impl Limits {
+    /// Removes what is too much, and says how many runs and bytes that were.
+    pub(crate) fn apply(self, engine: &Engine, store: &Store) -> (usize, u64) {
+        if self.age.is_none() && self.runs.is_none() && self.bytes.is_none() {
+            return (0, 0);
+        }
+        let now = SystemTime::now();
+        let runs: Vec<Kept> =
+            store.runs(&Search::default()).iter().filter_map(|run| self.known(store, run, now)).collect();
+        let mut gone = (0, 0);
+        for run in self.too_many(runs) {
+            let Some(path) = store.run(&run.scenario, &run.time) else { continue };
+            match std::fs::remove_dir_all(&path) {
+                Ok(()) => gone = (gone.0 + 1, gone.1 + run.bytes),
+                Err(error) => engine.warn(&format!("{} can't be removed: {error}", path.display())),
+            }
+        }
+        gone
+    }
+
+    /// `None` for a run that was renamed.
+    fn known(self, store: &Store, run: &Stored, now: SystemTime) -> Option<Kept> {
+        let folder = store.path().join(&run.scenario);
+        let path = folder.join(&run.time);
+        let (started, _) = run_dir::started(&run.time)?;
+        let since = |time| now.duration_since(time).unwrap_or_default();
+        let written = || RunDir::open(&path).and_then(|run| run.history().metadata()?.modified()).unwrap_or(started);
+        let is_running = run.verdict.is_none() && since(written().max(started)) < UNDER_WAY;
+        let is_latest = folder.join("latest").canonicalize().is_ok_and(|latest| latest == path);
+        Some(Kept {
+            scenario: run.scenario.clone(),
+            time: run.time.clone(),
+            passed: run.verdict == Some(Verdict::Valid),
+            finished: run.verdict.is_some(),
+            in_use: is_running || is_latest,
+            age: since(started),
+            bytes: if self.bytes.is_some() { size(&path) } else { 0 },
+        })
+    }
+
+    /// Those that go, of all runs from the newest to the oldest.
+    fn too_many(self, runs: Vec<Kept>) -> Vec<Kept> {
+        let (mut count, mut bytes) = (runs.len(), runs.iter().map(|run| run.bytes).sum::<u64>());
+        let (mut seen, mut seen_finished) = (BTreeSet::new(), BTreeSet::new());
+        let mut stays = |run: &Kept| {
+            let is_newest = seen.insert(run.scenario.clone());
+            let is_newest_finished = run.finished && seen_finished.insert(run.scenario.clone());
+            is_newest || is_newest_finished || run.in_use
+        };
+        let mut may_go: Vec<Kept> = runs.into_iter().filter(|run| !stays(run)).collect();
+        // Runs of the same second have the same age, and the sort is stable.
+        may_go.reverse();
+        // Those that passed first, and of these the oldest.
+        may_go.sort_by(|a, b| b.passed.cmp(&a.passed).then(b.age.cmp(&a.age)));
+        may_go.retain(|run| {
+            let old = self.age.is_some_and(|age| run.age > if run.passed { age } else { age.saturating_mul(LONGER) });
+            let many = self.runs.is_some_and(|most| count > most) || self.bytes.is_some_and(|most| bytes > most);
+            if old || many {
+                count -= 1;
+                bytes -= run.bytes;
+            }
+            old || many
+        });
+        may_go
+    }
+}
+
+/// How much a folder holds, without what links lead to.
+fn size(folder: &Path) -> u64 {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .map(|entry| match entry.metadata() {
+            Ok(found) if found.is_dir() => size(&entry.path()),
+            Ok(found) => found.len(),
+            Err(_) => 0,
+        })
+        .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: Duration = Duration::from_secs(24 * 3600);
+
+    fn run(scenario: &str, days: u32, passed: bool) -> Kept {
+        let time = format!("{days}");
+        Kept { scenario: scenario.into(), time, passed, finished: true, in_use: false, age: DAY * days, bytes: 10 }
+    }
+
+    fn gone(limits: Limits, runs: &[Kept]) -> Vec<String> {
+        limits.too_many(runs.to_vec()).into_iter().map(|run| format!("{}/{}", run.scenario, run.time)).collect()
+    }
+
+    #[test]
+    fn failures_and_the_newest_stay_longest() {
+        let runs = [
+            run("a", 1, true),
+            run("b", 2, false),
+            run("a", 3, false),
+            run("a", 4, true),
+            run("b", 20, true),
+            run("b", 50, false),
+        ];
+        let none = Limits::default();
+        assert_eq!(gone(none, &runs), [""; 0]);
+        assert_eq!(gone(Limits { age: Some(DAY * 3), ..none }, &runs), ["b/20", "a/4", "b/50"]);
+        assert_eq!(gone(Limits { runs: Some(4), ..none }, &runs), ["b/20", "a/4"]);
+        assert_eq!(gone(Limits { bytes: Some(30), ..none }, &runs), ["b/20", "a/4", "b/50"]);
+        assert_eq!(gone(Limits { runs: Some(0), ..none }, &runs).len(), 4, "the newest of a and of b stay");
+    }
+
+    /// The runs that `--keep-runs 1` leaves of `names`. A name that ends in `-99` has no results.
+    fn survivors(names: &[&str], latest: &str) -> Vec<String> {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().join("kv");
+        for name in names {
+            std::fs::create_dir_all(folder.join(name)).unwrap();
+            std::fs::write(folder.join(name).join("scenario.yaml"), "name: kv").unwrap();
+            if !name.ends_with("-99") {
+                std::fs::write(folder.join(name).join("results.json"), r#"{"verdict":"valid"}"#).unwrap();
+            }
+        }
+        std::os::unix::fs::symlink(latest, folder.join("latest")).unwrap();
+        Limits { runs: Some(1), ..Limits::default() }
+            .apply(&Engine::from(&[] as &[_]), &Store::open(store.path()).unwrap());
+        names.iter().filter(|name| folder.join(name).exists()).map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn the_newest_run_the_latest_link_and_renamed_runs_survive() {
+        let (old, ninth, tenth) = ("20200101T000000Z", "20200102T000000Z-9", "20200102T000000Z-10");
+        let (killed, future) = ("20200103T000000Z-99", "29990101T000000Z");
+        assert_eq!(survivors(&["baseline", "0-first", old, ninth], "gone"), ["baseline", "0-first", ninth]);
+        assert_eq!(survivors(&[ninth, tenth], "gone"), [tenth]);
+        assert_eq!(survivors(&[old, ninth, future], ninth), [ninth, future]);
+        assert_eq!(survivors(&[old, ninth, killed], killed), [ninth, killed]);
+    }
+}

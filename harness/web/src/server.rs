@@ -1,0 +1,89 @@
+//! The routes and the main loop of the server.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::middleware::from_fn_with_state;
+use axum::routing::{get, post};
+use duress_engine::signals::Signals;
+use duress_engine::{Engine, Failure};
+
+use crate::access::{admit, random};
+use crate::actions::{again, bundle, replay};
+use crate::browse::{compare, file, list};
+use crate::live;
+use crate::retention::Limits;
+use crate::state::Served;
+use crate::store::Store;
+
+/// The server's settings.
+#[derive(Debug)]
+pub struct Options {
+    /// The folder of stored runs.
+    pub directory: PathBuf,
+    /// The address to listen on. Any address other than loopback requires a token from clients.
+    pub listen: SocketAddr,
+    /// The retention limits, applied at startup and then hourly.
+    pub limits: Limits,
+    /// Whether stored scenarios may start programs and have their files bundled.
+    pub allow_programs: bool,
+}
+
+/// Serves until a termination signal arrives. `on_ready` receives the URL once the server is listening.
+pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Result<(), Failure> {
+    let failed = |e| Failure::Usage(format!("can't serve {}: {e}", options.directory.display()));
+    let store = Store::open(&options.directory).map_err(failed)?;
+    let guarded = !options.listen.ip().is_loopback();
+    let secret = format!("{:016x}{:016x}", random()?, random()?);
+    let served = Arc::new(Served {
+        engine: engine.clone(),
+        store: store.clone(),
+        secret: secret.clone(),
+        guarded,
+        allow_programs: options.allow_programs,
+    });
+    let router = Router::new()
+        .route("/", get(list))
+        .route("/compare", get(compare))
+        .route("/runs/{scenario}/{time}/{file}", get(file))
+        .route("/live/{scenario}/{time}", get(live::page))
+        .route("/events/{scenario}/{time}", get(live::events))
+        .route("/bundle/{scenario}/{time}", get(bundle))
+        .route("/again", post(again))
+        .route("/replay", post(replay))
+        .layer(from_fn_with_state(served.clone(), admit))
+        .with_state(served);
+    let failure = |e| Failure::infrastructure(&format!("can't listen on {}", options.listen), e);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
+    runtime.block_on(async {
+        let listener = tokio::net::TcpListener::bind(options.listen).await.map_err(failure)?;
+        let address = listener.local_addr().map_err(failure)?;
+        let token = if guarded { format!("/?token={secret}") } else { "/".into() };
+        on_ready(&format!("http://{address}{token}"));
+        tokio::spawn(keep(engine.clone(), store, options.limits));
+        let mut signals = Signals::listen().map_err(failure)?;
+        tokio::select! {
+            ended = async { axum::serve(listener, router).await } => ended.map_err(failure),
+            // Browsers that watch a run would keep it for ever.
+            () = signals.next() => Ok(()),
+        }
+    })
+}
+
+/// Keeps a store within its limits.
+async fn keep(engine: Engine, store: Store, limits: Limits) {
+    let mut hours = tokio::time::interval(Duration::from_secs(3600));
+    loop {
+        hours.tick().await;
+        let (task_engine, store) = (engine.clone(), store.clone());
+        match tokio::task::spawn_blocking(move || limits.apply(&task_engine, &store)).await {
+            Ok((0, _)) | Err(_) => {}
+            Ok((runs, bytes)) => {
+                engine.warn(&format!("removed {runs} runs, {:.1} MiB", bytes as f64 / f64::from(1 << 20)))
+            }
+        }
+    }
+}

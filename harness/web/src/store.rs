@@ -1,0 +1,302 @@
+//! The runs of a folder, as far as a list of them needs it; and the files that may be read of them.
+
+use std::cmp::Reverse;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use duress_checker_api::{Class, Verdict};
+use duress_engine::{files, run_dir};
+use duress_report::ci::word;
+use rayon::prelude::*;
+use serde::Deserialize;
+
+/// No more runs are looked at.
+const MOST: usize = 100_000;
+
+/// A folder with runs: `<scenario>/<time>/`.
+#[derive(Clone, Debug)]
+pub(crate) struct Store(PathBuf);
+
+/// What is looked for. Whatever is empty fits every run.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Search {
+    /// Words that stand in the scenario, its name, the run's time or its outcome.
+    pub(crate) q: String,
+    /// A word of the taxonomy, or `unfinished`.
+    pub(crate) outcome: String,
+    /// What was put under duress.
+    pub(crate) target: String,
+    /// A kind of fault that the scenario has or plans.
+    pub(crate) fault: String,
+    /// The first day, such as `2027-01-31`.
+    pub(crate) from: String,
+    /// The last day.
+    pub(crate) to: String,
+    /// Which page of what was found.
+    pub(crate) page: usize,
+}
+
+impl Search {
+    /// Whether a run that began then is to be looked at; nothing need be read for that.
+    fn takes(&self, time: &str) -> bool {
+        let (from, to) = (self.from.replace('-', ""), self.to.replace('-', ""));
+        let day = time.get(..8).unwrap_or(time);
+        (from.is_empty() || day >= from.as_str()) && (to.is_empty() || day <= to.as_str())
+    }
+
+    fn fits(&self, run: &Stored, words: &[String]) -> bool {
+        let is = |wanted: &String, there: &str| wanted.is_empty() || wanted == there;
+        is(&self.outcome, &run.outcome)
+            && is(&self.target, &run.target)
+            && (self.fault.is_empty() || names(&run.faults, &self.fault))
+            && words.iter().all(|word| run.text.contains(word))
+    }
+}
+
+/// Whether a text has a name as a word of its own.
+fn names(text: &str, name: &str) -> bool {
+    text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == name)
+}
+
+/// A run in the store.
+#[derive(Clone, Debug)]
+pub(crate) struct Stored {
+    pub(crate) scenario: String,
+    /// The name of its directory: when it began, in UTC.
+    pub(crate) time: String,
+    /// What came of it; `None` while it goes on, or if it was killed.
+    pub(crate) verdict: Option<Verdict>,
+    /// That in a word of the taxonomy.
+    pub(crate) outcome: String,
+    /// A finding of a hunt, if it is one and has any.
+    pub(crate) finding: Option<String>,
+    /// What was put under duress.
+    pub(crate) target: String,
+    /// The part of the scenario that tells the faults.
+    faults: String,
+    /// What it was asked for, to be searched.
+    text: String,
+}
+
+/// Of a run's results only what a list shows.
+#[derive(Deserialize)]
+struct Brief {
+    verdict: Verdict,
+    #[serde(default)]
+    class: Option<Class>,
+}
+
+impl Brief {
+    /// Reads a file of results. Those of a run begin with what is wanted, and may be long.
+    fn of(path: &Path) -> Option<Brief> {
+        const HEAD: u64 = 256;
+        let mut file = std::fs::File::open(path).ok()?;
+        let mut text = String::new();
+        let whole = file.metadata().is_ok_and(|about| about.len() <= HEAD);
+        (&mut file)
+            .take(HEAD)
+            .read_to_string(&mut text)
+            .ok()
+            .filter(|_| !whole)
+            .and_then(|_| {
+                let (head, _) = text.split_once("\"reports\"")?;
+                serde_json::from_str(&format!("{}}}", head.trim_end().trim_end_matches(','))).ok()
+            })
+            .or_else(|| serde_json::from_slice(&std::fs::read(path).ok()?).ok())
+    }
+}
+
+impl Store {
+    /// The store in a folder.
+    pub(crate) fn open(folder: &Path) -> std::io::Result<Store> {
+        folder.canonicalize().map(Store)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// All runs that fit, the newest first. O(n log n).
+    pub(crate) fn runs(&self, search: &Search) -> Vec<Stored> {
+        let words: Vec<String> = search.q.to_lowercase().split_whitespace().map(str::to_owned).collect();
+        let fits = |run: &Stored| search.fits(run, &words);
+        let times = |scenario: String| {
+            let times = folders(&self.0.join(&scenario)).into_iter().filter(|time| search.takes(time));
+            times.map(move |time| (scenario.clone(), time))
+        };
+        let all: Vec<(String, String)> = folders(&self.0).into_iter().flat_map(times).take(MOST).collect();
+        // Two files of each are read: all cores make that quicker.
+        let found = all.par_iter().filter_map(|(scenario, time)| stored(&self.0, scenario, time).filter(fits));
+        let mut runs: Vec<Stored> = found.collect();
+        // Renamed runs have no start time, and come last.
+        runs.sort_by_cached_key(|run| (Reverse((run_dir::started(&run.time), run.time.clone())), run.scenario.clone()));
+        runs
+    }
+
+    /// The directory of a run, if there is one; nothing outside the store, and no link.
+    pub(crate) fn run(&self, scenario: &str, time: &str) -> Option<PathBuf> {
+        let path = self.0.join(part(scenario)?).join(part(time)?);
+        let real = path.canonicalize().ok()?;
+        (real == path && real.is_dir()).then_some(real)
+    }
+
+    /// A file of a run; only such as a run consists of.
+    pub(crate) fn file(&self, scenario: &str, time: &str, name: &str) -> Option<PathBuf> {
+        const FILES: [&str; 10] = [
+            "report.html",
+            "scenario.yaml",
+            "results.json",
+            "history.jsonl",
+            "run.json",
+            "hunt.json",
+            "coverage.json",
+            "suite.jsonl",
+            "duress.log",
+            "capture.pcapng",
+        ];
+        if !FILES.contains(&name) && !part(name)?.ends_with(".repro.yaml") {
+            return None;
+        }
+        regular(self.run(scenario, time)?.join(name))
+    }
+}
+
+/// `path`, if it is a regular file. A received run may hold links to this machine's files, or pipes that never end.
+pub(crate) fn regular(path: PathBuf) -> Option<PathBuf> {
+    path.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(path)
+}
+
+/// A name that is one step of a path, and leads nowhere else.
+fn part(name: &str) -> Option<&str> {
+    let plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    (!name.is_empty() && !name.starts_with('.') && name.chars().all(plain)).then_some(name)
+}
+
+fn folders(path: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    folders.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| part(name).is_some()).collect()
+}
+
+fn stored(store: &Path, scenario: &str, time: &str) -> Option<Stored> {
+    let path = store.join(scenario).join(time);
+    let asked = regular(path.join("scenario.yaml")).and_then(|file| files::read(&file).ok());
+    let asked = asked.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let brief =
+        ["results.json", "hunt.json", "suite.json"].iter().find_map(|name| Brief::of(&regular(path.join(name))?));
+    if asked.is_none() && !path.join("suite.jsonl").is_file() {
+        return None;
+    }
+    let outcome = brief.as_ref().map_or_else(|| "unfinished".into(), |brief| word(brief.class));
+    let asked = asked.unwrap_or_default();
+    let target = section(&asked, "target").find_map(|line| line.trim().strip_prefix("kind: "));
+    let target = target.unwrap_or_default().to_owned();
+    let faults = section(&asked, "faults").collect::<Vec<_>>().join("\n");
+    let text = format!("{scenario} {time} {outcome} {asked}").to_lowercase();
+    let verdict = brief.map(|brief| brief.verdict);
+    let finding = || {
+        let names = std::fs::read_dir(&path).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        names.filter(|name| part(name).is_some() && name.ends_with(".repro.yaml")).min()
+    };
+    let finding = if outcome == "bug" && scenario.ends_with("-hunt") { finding() } else { None };
+    Some(Stored { scenario: scenario.into(), time: time.into(), verdict, outcome, finding, target, faults, text })
+}
+
+/// The lines of a top-level key in a scenario as it is stored.
+fn section<'t>(scenario: &'t str, key: &str) -> impl Iterator<Item = &'t str> {
+    let begins = format!("{key}:");
+    let mut lines = scenario.lines().skip_while(move |line| !line.starts_with(&begins));
+    let first = lines.next();
+    first.into_iter().chain(lines.take_while(|line| line.starts_with([' ', '-'])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store(folder: &Path) -> Store {
+        for (scenario, time, results) in
+            [("atc", "1", "invalid\",\"class\":\"bug"), ("atc", "3", "valid"), ("ring", "2", "")]
+        {
+            let path = folder.join("runs").join(scenario).join(time);
+            std::fs::create_dir_all(&path).unwrap();
+            let asked =
+                format!("name: {scenario}\ntarget:\n  kind: {scenario}-{time}\nfaults:\n- pause: n1\nseed: 1\n");
+            std::fs::write(path.join("scenario.yaml"), asked).unwrap();
+            if !results.is_empty() {
+                std::fs::write(path.join("results.json"), format!("{{\"verdict\":\"{results}\",\"reports\":[]}}"))
+                    .unwrap();
+            }
+        }
+        std::fs::write(folder.join("secret"), "x").unwrap();
+        Store::open(&folder.join("runs")).unwrap()
+    }
+
+    #[test]
+    fn runs_are_found_by_words_and_outcome_the_newest_first() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = store(folder.path());
+        let found = |search: Search| -> Vec<String> { store.runs(&search).into_iter().map(|run| run.time).collect() };
+        assert_eq!(found(Search::default()), ["3", "2", "1"]);
+        let text = |text: &str| text.to_owned();
+        assert_eq!(found(Search { q: text("pause ATC"), ..Search::default() }), ["3", "1"]);
+        assert_eq!(found(Search { outcome: text("bug"), ..Search::default() }), ["1"]);
+        assert_eq!(found(Search { outcome: text("unfinished"), ..Search::default() }), ["2"]);
+        assert_eq!(found(Search { target: text("atc-3"), ..Search::default() }), ["3"]);
+        assert_eq!(found(Search { fault: text("pause"), ..Search::default() }), ["3", "2", "1"]);
+        assert!(found(Search { fault: text("crash"), ..Search::default() }).is_empty());
+        assert_eq!(found(Search { from: text("2"), to: text("2"), ..Search::default() }), ["2"]);
+    }
+
+    #[test]
+    fn days_are_taken_whole() {
+        let search = Search { from: "2027-01-30".into(), to: "2027-01-31".into(), ..Search::default() };
+        let times = ["20270129T235959Z", "20270130T000000Z", "20270131T235959Z-1", "20270201T000000Z"];
+        assert_eq!(times.map(|time| search.takes(time)), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_run_with_much_to_say_is_read_by_its_beginning() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("results.json");
+        for (text, class) in [
+            (
+                format!("{{\"verdict\":\"invalid\",\"class\":\"bug\",\"reports\":[\"{}\"]}}", "x".repeat(500)),
+                Some(Class::Bug),
+            ),
+            (format!("{{\"verdict\":\"invalid\",\"reports\":[\"{}\"]", "x".repeat(500)), None),
+            (
+                format!("{{\"more\":\"{}\",\"verdict\":\"invalid\",\"class\":\"bug\"}}", "x".repeat(500)),
+                Some(Class::Bug),
+            ),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(Brief::of(&file).unwrap().class, class);
+        }
+    }
+
+    #[test]
+    fn nothing_outside_the_store_can_be_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = store(folder.path());
+        std::os::unix::fs::symlink(folder.path(), store.path().join("out")).unwrap();
+        std::os::unix::fs::symlink(folder.path().join("secret"), store.path().join("atc/1/duress.log")).unwrap();
+        assert!(store.file("atc", "1", "scenario.yaml").is_some());
+        for (scenario, time, name) in [
+            ("..", "..", "secret"),
+            ("atc", "..", "scenario.yaml"),
+            ("atc", "1", "../1/scenario.yaml"),
+            ("atc", "1", "duress.log"),
+            ("out", "runs", "scenario.yaml"),
+            ("atc/1", ".", "scenario.yaml"),
+            ("atc", "1", "/etc/passwd"),
+            ("", "", "secret"),
+            ("atc", "1", "other.txt"),
+            ("atc", "1", "..%2f.repro.yaml"),
+            ("atc\0", "1", "scenario.yaml"),
+        ] {
+            assert!(store.file(scenario, time, name).is_none(), "{scenario} {time} {name}");
+        }
+    }
+}
