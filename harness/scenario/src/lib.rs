@@ -13,7 +13,7 @@
 //! use duress_core::plugin::Plugs;
 //! use duress_scenario::Scenario;
 //!
-//! let plugs = Plugs { targets: duress_kv::target::TARGETS, workloads: duress_standard_workloads::plugs(), judges: duress_checkers::plugs() };
+//! let plugs = Plugs { targets: duress_kv::target::TARGETS, workloads: duress_standard_workloads::plugs(), judges: duress_catalog::plugs() };
 //! let text = "target: {kind: quorum, nodes: 3}\nfaults: [partition]\n";
 //! let scenario = Scenario::parse(text, "stale.yaml", &[], &plugs)?;
 //! assert_eq!((scenario.name.as_str(), scenario.target.nodes()), ("stale", 3));

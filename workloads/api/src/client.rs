@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use duress_checkers::mutex::LockOp;
+use duress_checker_api::LockOp;
 use duress_core::history::{Op, Outcome, Value};
 use smol_str::SmolStr;
 

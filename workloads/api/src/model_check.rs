@@ -1,7 +1,7 @@
 //! Workloads in miniature: what a model checker asks of a tiny cluster, one thing after the other, and
 //! what judges the answers in every state.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Op, Value};
 
 /// A workload in miniature. Everything is about one thing: one register, one lock.

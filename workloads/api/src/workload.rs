@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op};
 use duress_core::plugin::{Facts, OPS, Opts, RATE, Value};
 use duress_core::seed::Seed;

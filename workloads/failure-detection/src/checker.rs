@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checkers::{Class, FaultSpan, Judge, Report, Run, Settings};
+use duress_checker_api::{Class, FaultSpan, Judge, Report, Run, Settings};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;

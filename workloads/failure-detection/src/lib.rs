@@ -4,7 +4,7 @@ mod checker;
 
 use std::time::Duration;
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Opt, Opts};
 use duress_core::seed::Seed;

@@ -1,6 +1,6 @@
 //! Logs that are only appended to: what was once read at a place never changes.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};

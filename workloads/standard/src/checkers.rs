@@ -1,9 +1,9 @@
 //! Looks up a workload's default checkers by name.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 
-/// Judges by their names, which must be those of [`duress_checkers::all`].
+/// Judges by their names, which must be those of [`duress_catalog::all`].
 pub fn judged_by(names: &[&str]) -> Vec<Box<dyn Judge>> {
-    let judge = |name: &&str| duress_checkers::named(name).unwrap_or_else(|| panic!("there is no judge {name}"));
+    let judge = |name: &&str| duress_catalog::named(name).unwrap_or_else(|| panic!("there is no judge {name}"));
     names.iter().map(|name| Box::new(judge(name)) as Box<dyn Judge>).collect()
 }

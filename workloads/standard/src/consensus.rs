@@ -1,6 +1,6 @@
 //! Values are proposed, and everybody is to be told the same one.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::{Decision, Seed};

@@ -1,6 +1,6 @@
 //! Increments and reads of many counters: lost and repeated increments show in every later read.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};

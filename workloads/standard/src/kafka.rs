@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checkers::Judge;
-use duress_checkers::kafka_read_back::KafkaReadBack;
+use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Outcome, Process, Value};
 use duress_core::plugin::{Opt, Opts, Shrink};
 use duress_core::seed::Seed;
+use duress_invariants::kafka::KafkaReadBack;
 use duress_workload_api::{FinalOp, Generator, Next, Size, Slot, Workload};
 
 use crate::judged_by;

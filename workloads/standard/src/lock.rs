@@ -12,11 +12,11 @@
 
 use std::time::Duration;
 
-use duress_checkers::Judge;
-use duress_checkers::mutex::{LockOp, MutualExclusion};
+use duress_checker_api::{Judge, LockOp};
 use duress_core::history::{Completion, Outcome, Process};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::Seed;
+use duress_invariants::locks::MutualExclusion;
 use duress_workload_api::{Generator, Next, Size, Slot, Small, Workload};
 use smol_str::{SmolStr, format_smolstr};
 

@@ -3,7 +3,7 @@
 //! Registers come in groups, and a transaction stays within one: so the history of a group is short
 //! enough to be searched, as that of a single register is.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};

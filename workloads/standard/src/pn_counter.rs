@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem};
 use duress_core::seed::Seed;

@@ -3,7 +3,7 @@
 //! Each element is put in once. At the end every queue is emptied, one element at a time: a removal of
 //! many at once, of which the answer is lost, would leave nothing to judge.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};

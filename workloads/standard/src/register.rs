@@ -1,11 +1,11 @@
 //! Reads, writes and compare-and-sets of many registers.
 
-use duress_checkers::Judge;
-use duress_checkers::linearizable::Linearizable;
-use duress_checkers::register::{self, RegisterOp};
+use duress_checker_api::{Judge, RegisterOp};
 use duress_core::history::{Completion, Op, Outcome, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Setting};
 use duress_core::seed::{Decision, Seed};
+use duress_linearizability::models::register;
+use duress_linearizability::registers::Linearizable;
 use duress_workload_api::{Generator, PROBES, Size, Small, Workload};
 use smol_str::{SmolStr, format_smolstr};
 

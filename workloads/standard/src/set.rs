@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Usual};
 use duress_core::seed::Seed;
@@ -43,7 +43,7 @@ impl Workload for Plug {
     /// Every target must end up with the same elements everywhere, once it had the time.
     fn judges_of(&self, _options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
         let witnesses = usize::from(facts.nodes() - facts.asked());
-        vec![Box::new(duress_checkers::set::Set { require_convergence: true, witnesses })]
+        vec![Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses })]
     }
 }
 

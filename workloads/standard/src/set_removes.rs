@@ -1,6 +1,6 @@
 //! Sets whose elements come and go. The workload [`set`](crate::set) only adds.
 
-use duress_checkers::Judge;
+use duress_checker_api::Judge;
 use duress_core::history::{Function, Op};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink};
 use duress_core::seed::{Decision, Seed};

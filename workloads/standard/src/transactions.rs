@@ -4,12 +4,13 @@
 //! `multi-register` asks for the same, but here the judge names the anomaly, and the level that is promised
 //! can be chosen. It needs no search, so groups may be large and live long.
 
-use duress_checkers::Judge;
-use duress_checkers::models::transactions::{ISOLATION, Transactions};
-use duress_checkers::transactions::{Kind, Level};
+use duress_checker_api::Judge;
+use duress_checker_api::isolation::{ISOLATION, Level};
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Opt, Opts, Problem, Shrink, Value as Chosen};
 use duress_core::seed::{Decision, Seed};
+use duress_isolation::Kind;
+use duress_isolation::checker::Transactions;
 use duress_workload_api::{Generator, Size, Workload};
 
 use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix};

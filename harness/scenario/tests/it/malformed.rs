@@ -19,7 +19,7 @@ fn malformed_files_are_refused_with_clear_errors() {
     let plugs = Plugs {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::plugs(),
-        judges: duress_checkers::plugs(),
+        judges: duress_catalog::plugs(),
     };
     let mut all = String::new();
     for name in &names {

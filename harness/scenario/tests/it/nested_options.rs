@@ -44,7 +44,7 @@ impl Target for Program {
 
 fn parse(text: &str, set: &[&str]) -> Result<Scenario, String> {
     let targets: &[&'static dyn Target] = &[&Program];
-    let plugs = Plugs { targets, workloads: duress_standard_workloads::plugs(), judges: duress_checkers::plugs() };
+    let plugs = Plugs { targets, workloads: duress_standard_workloads::plugs(), judges: duress_catalog::plugs() };
     let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
     Scenario::parse(text, "/some/where/x.yaml", &set, &plugs).map_err(|error| error.to_string())
 }

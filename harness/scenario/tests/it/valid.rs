@@ -17,7 +17,7 @@ fn plugs() -> Plugs<'static> {
     Plugs {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::plugs(),
-        judges: duress_checkers::plugs(),
+        judges: duress_catalog::plugs(),
     }
 }
 
@@ -30,7 +30,7 @@ fn all_plugs() -> Plugs<'static> {
             duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
         duress_standard_workloads::plugs().iter().copied().chain(others).collect()
     });
-    Plugs { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_checkers::plugs() }
+    Plugs { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_catalog::plugs() }
 }
 
 fn parse(text: &str, file: &str, overrides: &[Override]) -> Result<Scenario, Error> {

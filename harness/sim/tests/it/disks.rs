@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::*;
-use duress_checkers::{Results, Verdict};
+use duress_checker_api::{Results, Verdict};
 use duress_core::history::{EventKind, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{DiskHarm, Fault, HostHarm, Selector};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::*;
-use duress_checkers::{Results, Verdict};
+use duress_checker_api::{Results, Verdict};
 use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, HostHarm, Selector};
 use duress_kv::primary_backup::{self, Failover};
@@ -48,7 +48,7 @@ fn must_hold(seeds: u64, mut run: impl FnMut(u64) -> (SimRun, Results)) {
 fn must_break(seeds: u64, checker: &str, mut run: impl FnMut(u64) -> (SimRun, Results)) -> u64 {
     for seed in 0..seeds {
         let (_, results) = run(seed);
-        let invalid = |report: &duress_checkers::Report| report.verdict == Verdict::Invalid;
+        let invalid = |report: &duress_checker_api::Report| report.verdict == Verdict::Invalid;
         if results.reports.iter().any(|report| report.checker == checker && invalid(report)) {
             return seed;
         }

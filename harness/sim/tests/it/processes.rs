@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::support::*;
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_core::history::{EventKind, Evidence, Outcome, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, HostHarm, LinkHarm, Selector, Share, Sides};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::support::*;
-use duress_checkers::Verdict;
+use duress_checker_api::Verdict;
 use duress_core::history::{Event, EventKind, Phase, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, Part, Selector, Trigger, Turn};

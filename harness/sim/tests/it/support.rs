@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use duress_checkers::{Results, Run, Settings, Verdict, check_all};
+use duress_checker_api::{Results, Run, Settings, Verdict, check_all};
 use duress_core::history::{Function, Op, Outcome, Process, Value};
 use duress_core::seed::Seed;
 use duress_fault::{
@@ -158,7 +158,7 @@ pub fn workload(plan: &SimPlan, chosen: &Chosen) -> Box<dyn Generator> {
 
 /// What a run is judged by.
 pub fn judge(run: &SimRun, chosen: &Chosen, leads: bool) -> Results {
-    let checkers = duress_checkers::of_a_run(chosen.judges(), leads, 1);
+    let checkers = duress_catalog::of_a_run(chosen.judges(), leads, 1);
     let run = Run::new(&run.events, false).expect("a simulated history is well formed");
     check_all(&run, &checkers, &Settings::default())
 }

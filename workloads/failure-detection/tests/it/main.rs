@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checkers::{Judge, Report, Run, Settings, Verdict};
+use duress_checker_api::{Judge, Report, Run, Settings, Verdict};
 use duress_core::history::{
     Completion, Event, EventKind, FaultEvent, Function, Header, Invocation, Op, Outcome, Process, Stage, Time, Value,
 };

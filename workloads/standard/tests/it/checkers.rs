@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checkers::{Budget, Run, Verdict, check_all};
+use duress_checker_api::{Budget, Run, Verdict, check_all};
 use duress_core::history::{
     Completion, Event, EventKind, Header, Host, Invocation, Op, Outcome, Phase, Process, Time, Value,
 };
@@ -87,7 +87,7 @@ impl Service {
 
 /// Runs a workload against the service and judges the history.
 fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
-    let checkers = duress_checkers::of_a_run(chosen.judges(), false, 10);
+    let checkers = duress_catalog::of_a_run(chosen.judges(), false, 10);
     let size = Size { nodes: 3, concurrency: 4, time: Duration::from_secs(8) };
     let mut generator = chosen.generator(&size, Seed(1));
     let mut service = Service { lie, ..Service::default() };
@@ -165,7 +165,7 @@ fn truth_is_valid_and_lies_are_found() {
     let hold = Duration::from_millis(400);
     // Isolation levels are judged with histories of their own (`checkers/isolation`).
     let isolated = |workload: &&&dyn duress_workload_api::Workload| {
-        workload.options().iter().any(|option| option.name == duress_checkers::models::transactions::ISOLATION.name)
+        workload.options().iter().any(|option| option.name == duress_checker_api::isolation::ISOLATION.name)
     };
     for workload in ALL.iter().filter(|workload| !isolated(workload) && workload.name() != "idle") {
         let chosen = match workload.name() {

@@ -1,7 +1,6 @@
 //! What generators ask for, in types.
 
-use duress_checkers::mutex::LockOp;
-use duress_checkers::register::RegisterOp;
+use duress_checker_api::{LockOp, RegisterOp};
 use duress_core::history::{Op, Value};
 use smol_str::SmolStr;
 
