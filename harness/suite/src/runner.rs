@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use duress_checker_api::Verdict;
 use duress_engine::{Engine, Failure, RunDir};
 use duress_report::ci::Told;
-use procfs_core::{FromRead, Meminfo};
 use serde_json::json;
 
 use crate::children::{Running, end, stop_on_signal};
@@ -230,5 +229,8 @@ impl Work<'_> {
 
 /// Memory that can be had without swapping, in bytes: proc(5).
 fn available() -> Option<u64> {
-    Meminfo::from_file("/proc/meminfo").ok()?.mem_available
+    // procfs-core's parser fails if any of many unrelated fields is missing, as in some sandboxes.
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
