@@ -18,7 +18,7 @@ pub(crate) enum Step {
     Clippy,
     /// Build the API documentation with warnings denied
     Doc,
-    /// Check the library without its default features
+    /// Check the library and the database clients without their optional features
     Features,
     /// Test the example that is a separate workspace
     Examples,
@@ -46,9 +46,10 @@ fn run_step(root: &Path, step: Step) -> Result<(), String> {
         Step::Scripts => scripts::lint(root),
         Step::Clippy => execute(&mut command("clippy --workspace --all-targets --all-features --quiet -- -D warnings")),
         Step::Doc => execute(command("doc --workspace --lib --no-deps --quiet").env("RUSTDOCFLAGS", "-D warnings")),
-        Step::Features => {
-            execute(&mut command("clippy -p duress -p own-system --no-default-features --quiet -- -D warnings"))
-        }
+        Step::Features => collect_errors([
+            execute(&mut command("clippy -p duress -p own-system --no-default-features --quiet -- -D warnings")),
+            execute(&mut command("clippy -p duress-clients --quiet -- -D warnings")),
+        ]),
         Step::Examples => {
             execute(command("test --quiet").current_dir(example).env("CARGO_TARGET_DIR", target_directory(root)))
         }

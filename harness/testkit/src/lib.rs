@@ -39,7 +39,8 @@ impl Case {
 /// if it can't.
 pub fn run(tests: &[(&'static str, fn())], usable: impl FnOnce() -> Result<(), String>) -> ExitCode {
     let arguments = Arguments::from_args();
-    let lacking = if arguments.list { None } else { usable().err() };
+    // Also probe for `--list`, which is how nextest learns that a test is ignored.
+    let lacking = usable().err();
     let case = |(name, test): &(&'static str, fn())| {
         let test = *test;
         let run = move || {

@@ -41,8 +41,8 @@ fn histories_are_judged_and_refused_in_words() {
     let table: &[(&[&str], &str, i32, &[&str])] = &[
         (&["check", "-"], STALE, 1, &["INVALID", "register, because there are only reads and writes", "line 6"]),
         (&["check", "-", "--explain"], STALE, 1, &["process", "read → 1", "5–6", "|--"]),
-        (&["check", "-"], &fresh, 0, &["VALID", "3 operations (3 ok, 0 failed, 0 indeterminate) by 2 processes"]),
-        (&["check", "-", "--certify"], &fresh, 0, &["VALID"]),
+        (&["check", "-"], &fresh, 0, &["\nVALID:", "3 operations (3 ok, 0 failed, 0 indeterminate) by 2 processes"]),
+        (&["check", "-", "--certify"], &fresh, 0, &["\nVALID:"]),
         (
             &["check", "-", "--model", "register,cas-register"],
             STALE,
