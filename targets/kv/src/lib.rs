@@ -11,8 +11,5 @@ pub mod quorum;
 pub mod store;
 pub mod target;
 
-#[doc(hidden)]
-pub use target as kit;
-
 /// No cluster has more nodes.
 pub const MOST_NODES: usize = 9;
