@@ -70,7 +70,7 @@ impl<'h> Read<'h> {
         &self.skipped
     }
 
-    /// The same of what [`sets`](crate::sets) has told as registers.
+    /// The same of what [`sets`](crate::sets()) has told as registers.
     pub fn of_sets(self) -> Self {
         Read { sets: true, ..self }
     }

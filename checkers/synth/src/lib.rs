@@ -1,7 +1,7 @@
 //! Labelled histories from a seed: what clients of a correct object could have seen, or that with
 //! one anomaly planted. For benchmarks, fuzzing, and trying other checkers.
 //!
-//! [`registers`] makes those of registers in the form that [`duress_linearizability::engine`] takes, and
+//! [`registers()`] makes those of registers in the form that [`duress_linearizability::engine`] takes, and
 //! [`imported`] those of any of [`duress_linearizability::all`]'s linearizable objects as if they had been
 //! read from a file. Both simulate clients of an object, each operation taking effect at one
 //! moment between its invocation and its return, so a history is valid by construction. An anomaly

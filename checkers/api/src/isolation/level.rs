@@ -113,7 +113,7 @@ impl Level {
     /// The level of a name, of a short name (`si`, `rc`, …), or of another name that people use for it, as
     /// they type it: `:snapshot-isolation`, `READ COMMITTED`, `repeatable_read`.
     ///
-    /// A model of Elle that is no [`Level`] gives the level that Elle checks for it. [`Levels::named`] knows them all.
+    /// A model of Elle that is no [`Level`] gives the level that Elle checks for it. [`super::Levels::named`] knows them all.
     pub fn named(name: &str) -> Option<Level> {
         let name = normalize(name);
         Some(match name.as_str() {

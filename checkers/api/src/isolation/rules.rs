@@ -1,5 +1,5 @@
 //! Requirements beyond a set of levels: Elle's other consistency models, prohibited and allowed anomalies, and
-//! assumptions about keys. They are stored in [`Levels`], so they reach every checker that takes levels.
+//! assumptions about keys. They are stored in [`super::Levels`], so they reach every checker that takes levels.
 
 use std::str::FromStr;
 
@@ -166,7 +166,7 @@ pub(super) const MODELS: &[Model] = {
     ]
 };
 
-/// The main name of everything that [`Levels::named`] accepts.
+/// The main name of everything that [`super::Levels::named`] accepts.
 pub fn model_names() -> impl Iterator<Item = &'static str> {
     Level::ALL.into_iter().map(Level::name).chain(MODELS.iter().map(|model| model.names[0]))
 }

@@ -24,7 +24,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{Judge, Run, operation};
+use duress_checker_api::{Run, operation};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{of_key, told};

@@ -1,6 +1,6 @@
 //! Transactions on lists and registers: which isolation they show.
 //!
-//! Everything is found and decided by [`decide()`]; here it becomes a report. The levels that a
+//! Everything is found and decided by [`crate::decide()`]; here it becomes a report. The levels that a
 //! history must keep are [`Settings::isolation`]; without any it is the strongest that it can show.
 
 mod anomalies;

@@ -5,7 +5,7 @@
 //! concurrent database updates*, JACM 1979; Biswas and Enea, OOPSLA 2019, §4). Three things are tried, the
 //! cheap ones first:
 //!
-//! 1. [`rehearse`]: run the transactions one by one, whoever can go on first; what doesn't get stuck is a
+//! 1. [`greedy`]: run the transactions one by one, whoever can go on first; what doesn't get stuck is a
 //!    proof.
 //! 2. [`saturate`]: of two writes of a key one must be first; if a known order rules out the one way, it is
 //!    the other. (Rules as in Tan et al., *Cobra*, OSDI 2020, §3.3, and Huang et al., *PolySI*, VLDB 2023.)

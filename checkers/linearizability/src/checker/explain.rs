@@ -7,7 +7,6 @@ use duress_checker_api::{Deadline, Run, text};
 use duress_core::history::{Function, Operation, Outcome as Ended, Value};
 
 use super::shrink::{Core, LIMIT, LISTED, operations};
-use crate::object::Object;
 
 /// A core as one sentence and a list of operations, with the lines of the input.
 pub(super) fn tell(

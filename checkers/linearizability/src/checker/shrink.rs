@@ -14,7 +14,7 @@ use std::time::Duration;
 use duress_checker_api::Deadline;
 
 use super::subject::{Attempt, Interval, Subject, Violation};
-use crate::object::{NOBODY, Object};
+use crate::object::NOBODY;
 
 /// How long taking away may last.
 pub(super) const LIMIT: Duration = Duration::from_secs(3);

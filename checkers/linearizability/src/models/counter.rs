@@ -1,7 +1,5 @@
 //! The sequential specification of counters.
 
-use std::hash::{Hash, Hasher};
-
 use crate::search::SequentialSpec;
 
 /// A counter and its count. Wide enough for any number of additions that fit in memory.

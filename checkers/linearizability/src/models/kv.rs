@@ -1,7 +1,5 @@
 //! The sequential specification of string values with get, put and append.
 
-use std::hash::{Hash, Hasher};
-
 use smol_str::SmolStr;
 
 use crate::search::SequentialSpec;

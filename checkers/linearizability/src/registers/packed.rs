@@ -18,7 +18,7 @@ pub enum Long {
     /// It is valid, or the budget is spent: the report that the judge of that name gives of the same history, but that
     /// it names no keys.
     Told(Box<Report>),
-    /// The registers with these numbers are not linearizable. Why is [told](told) by their operations.
+    /// The registers with these numbers are not linearizable. Why is [told] by their operations.
     Invalid(Vec<u32>),
 }
 

@@ -48,7 +48,7 @@ fn value(number: u32) -> Value {
     if number == 0 { Value::Nil } else { Value::Int(number.into()) }
 }
 
-/// [`FOREIGN`] as a number of the size that most objects hold.
+/// [`FOREIGN`](crate::client::FOREIGN) as a number of the size that most objects hold.
 const FOREIGN_NUMBER: u32 = u32::MAX - 1;
 
 const STALE: Named = ("stale-read", "a read returns what had been overwritten before");

@@ -1,7 +1,5 @@
 //! The requests and responses of etcd's key-value API.
 
-use std::hash::Hasher;
-
 use smol_str::SmolStr;
 
 /// A value as reports record it: its text if it is short, else its hash.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use duress_checker_api::packed::{self, check_part};
-use duress_checker_api::{Judge, Report, Settings, Verdict, coverage, text};
+use duress_checker_api::{Report, Settings, Verdict, coverage, text};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{Compact, Row};
 use duress_core::history::transactions::NIL;
