@@ -1,0 +1,12 @@
+//! Tests of the workspace itself. They enforce the rules in ARCHITECTURE.md and CONTRIBUTING.md by reading sources
+//! and manifests, so they run without building any other crate.
+
+#![cfg(test)]
+
+mod cycles;
+mod dependencies;
+mod layout;
+mod modules;
+mod purity;
+mod tokens;
+mod workspace;
