@@ -26,13 +26,12 @@ pub mod trace;
 mod violation;
 
 pub use case::{Case, Done, Gap, Selected, Selection};
-pub use counterexample as story;
 pub use determinism::Divergence;
 pub use nearby::{Nearby, Recurrence, search_nearby};
 pub use repro::{Repro, ReproError};
 pub use search::{BUDGET, Found, Growth, Hunted, Options, Progress, case, hunt};
 pub use shrink::{Shrunk, Size, concrete, shrink};
-pub use simulator::{MakeSimulator, Simulator, target_checkers};
+pub use simulator::{MakeSimulator, Simulator};
 pub use swarm::{Extras, draw, implied};
 pub use trace::{Step, What};
 pub use violation::{Judgement, Property, Violation, judge};

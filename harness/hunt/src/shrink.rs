@@ -30,7 +30,6 @@ use duress_core::history::{EventKind, Phase};
 use duress_scenario::{Scenario, Target};
 use duress_sim::{Chance, Network, Numbered, SimRun};
 
-use crate::counterexample::is_probe;
 use crate::{Case, MakeSimulator, Property, Violation};
 use ddmin::minimise;
 use workers::Crew;
@@ -87,7 +86,7 @@ impl Size {
         let main = run.events.iter().skip_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
         let main = main.take_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Final }));
         let operations = main.filter(|event| match &event.kind {
-            EventKind::Invoke(invocation) => !is_probe(&invocation.op),
+            EventKind::Invoke(invocation) => !invocation.op.is_probe(),
             _ => false,
         });
         let most = run.stats.messages;

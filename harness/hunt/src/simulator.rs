@@ -26,8 +26,3 @@ pub trait Simulator: Send {
 
 /// Makes a simulator for runs of one target.
 pub type MakeSimulator<'a> = dyn Fn() -> Box<dyn Simulator> + Sync + 'a;
-
-/// The checkers that judge a hunted run.
-pub fn target_checkers(simulator: &dyn Simulator, scenario: &Scenario) -> Vec<Box<dyn Judge>> {
-    simulator.checkers(scenario)
-}

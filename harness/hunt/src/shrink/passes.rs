@@ -11,7 +11,6 @@ use smol_str::SmolStr;
 
 use super::{Shrinker, concrete, dimensions};
 use crate::Case;
-use crate::counterexample::is_probe;
 
 impl Shrinker<'_> {
     /// Leaves out and simplifies until nothing helps any more, or time is over.
@@ -107,7 +106,7 @@ impl Shrinker<'_> {
             .events
             .iter()
             .filter_map(|event| match &event.kind {
-                EventKind::Invoke(invocation) if !is_probe(&invocation.op) => invocation.op.key_text().cloned(),
+                EventKind::Invoke(invocation) if !invocation.op.is_probe() => invocation.op.key_text().cloned(),
                 _ => None,
             })
             .collect();

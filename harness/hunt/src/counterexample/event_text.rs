@@ -1,0 +1,80 @@
+//! Renders single events as text.
+
+use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
+
+/// No more links than this are named one by one.
+const LINKS: usize = 6;
+
+/// What a fault does, or what its end brings back, as a sentence.
+pub(super) fn deed(fault: &FaultEvent, begins: bool) -> String {
+    let links = links(fault);
+    let hosts: Vec<&str> = fault.hosts.iter().map(|host| host.as_str()).collect();
+    let (who, many) = (hosts.join(", "), hosts.len() != 1);
+    let verb = |one: &'static str, several: &'static str| if many { several } else { one };
+    match (fault.kind.as_str(), begins) {
+        ("partition", _) if !links.is_empty() && links.len() <= LINKS => {
+            let (noun, is) = if links.len() == 1 { ("link", "is") } else { ("links", "are") };
+            let what = if begins { "cut" } else { "whole again" };
+            format!("The {noun} {} {is} {what}.", links.join(", "))
+        }
+        // What could not be done says so itself.
+        _ if hosts.is_empty() || fault.what.contains("not injected") => {
+            format!("{}{}.", if begins { "Fault: " } else { "Over: " }, fault.what)
+        }
+        ("crash", true) => format!("{who} {}.", verb("crashes", "crash")),
+        ("power-loss", true) => format!("{who} {} power: what was not synced may be gone.", verb("loses", "lose")),
+        ("crash" | "power-loss", false) => format!("{who} {} again.", verb("is started", "are started")),
+        ("pause", true) => format!("{who} {} still.", verb("stands", "stand")),
+        ("pause", false) => format!("{who} {} on.", verb("goes", "go")),
+        ("full-disk", true) => format!("The {} of {who} {} full.", verb("disk", "disks"), verb("is", "are")),
+        ("full-disk", false) => format!("{who} {} room on disk again.", verb("has", "have")),
+        ("exit" | "fence", _) => format!("{}.", fault.what),
+        (_, true) => format!("Fault: {}.", fault.what),
+        (_, false) => format!("Healed: {}.", fault.what),
+    }
+}
+
+/// A fault's links: `n1 <-> n2` where both ways are hit, `n1 -> n2` where one is.
+pub(super) fn links(fault: &FaultEvent) -> Vec<String> {
+    let both = |(from, to): &(Host, Host)| fault.links.iter().any(|(a, b)| (a, b) == (to, from));
+    let link = |link: &(Host, Host)| {
+        let (from, to) = link;
+        match both(link) {
+            true if from > to => None,
+            true => Some(format!("{from} <-> {to}")),
+            false => Some(format!("{from} -> {to}")),
+        }
+    };
+    fault.links.iter().filter_map(link).collect()
+}
+
+pub(super) fn name(process: Process) -> String {
+    format!("p{}", process.0)
+}
+
+/// A line about an event of the history, for a trace.
+pub fn noted(event: &Event) -> Option<String> {
+    match &event.kind {
+        EventKind::Invoke(invocation) => Some(format!("{} asks: {}", name(invocation.process), invocation.op)),
+        EventKind::Complete(completion) => {
+            let ret = match completion.outcome {
+                Outcome::Ok => completion.op.answer(&completion.result),
+                _ => completion.error.as_deref().unwrap_or("").to_owned(),
+            };
+            Some(format!("{}: {} {}: {ret}", name(completion.process), completion.outcome, completion.op))
+        }
+        EventKind::Fault(fault) => {
+            let stage = if fault.stage == Stage::Start { "FAULT" } else { "healed" };
+            Some(format!("{stage} {}", fault.what))
+        }
+        EventKind::Phase { phase } => Some(format!("phase {phase:?}").to_lowercase()),
+        EventKind::Observation(report) if report.role.is_some() => Some(format!(
+            "{} is {} in term {}",
+            report.node,
+            report.role.as_deref().unwrap_or_default(),
+            report.term.unwrap_or_default()
+        )),
+        EventKind::Fact(fact) => Some(format!("{} {}: {}", fact.node, fact.what.replace('-', " "), fact.value)),
+        _ => None,
+    }
+}
