@@ -8,12 +8,13 @@ use crate::command::{cargo, execute};
 
 const WRITE: &str = "DURESS_WRITE_DOCS";
 
-/// The crate directory and the module of `tests/it` for each group of such tests.
+/// The crate directory and the module of `tests/it` for each group of such tests. The filter `generated_docs`
+/// also selects the unit test in `harness/commands` that generates the JSON Schema.
 const GENERATORS: &[(&str, &str)] = &[("harness/cli", "generated_docs"), ("targets/textbook/consensus", "adversary")];
 
 pub(crate) fn run(root: &Path, check: bool) -> Result<(), String> {
     // `--workspace` reuses the build of the test suite. One thread, because some tests write to the same page.
-    let mut command = cargo(root, &["test", "--quiet", "--workspace", "--test", "it", "--", "--test-threads=1"]);
+    let mut command = cargo(root, &["test", "--quiet", "--workspace", "--tests", "--", "--test-threads=1"]);
     command.args(GENERATORS.iter().map(|(_, module)| format!("{module}::")));
     execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
 }

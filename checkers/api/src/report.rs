@@ -13,6 +13,7 @@ use crate::text;
 
 /// Whether the target kept its promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     /// It did, as far as this history can tell.
@@ -43,6 +44,7 @@ impl fmt::Display for Verdict {
 
 /// Which kind of not valid. Ordered by what to look at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
     /// The history or the budget doesn't suffice for a verdict.
@@ -68,6 +70,7 @@ impl fmt::Display for Class {
 
 /// Rows under headings, for whoever shows reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Table {
     /// What the table shows.
     pub title: String,
@@ -79,6 +82,7 @@ pub struct Table {
 
 /// Things and what leads from one to the other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Drawing {
     /// The things, by short names.
     pub nodes: Vec<String>,
@@ -88,19 +92,23 @@ pub struct Drawing {
 
 /// Something that somebody had from one moment to another: a lock, the lead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Bar {
     /// Who had it.
     pub who: String,
     /// What it was, and how it ended.
     pub what: String,
     /// Since when.
+    #[cfg_attr(feature = "schemars", schemars(with = "u64"))]
     pub from: Time,
     /// Until when.
+    #[cfg_attr(feature = "schemars", schemars(with = "u64"))]
     pub to: Time,
 }
 
 /// What one checker says of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Report {
     /// Which checker.
     pub checker: SmolStr,
@@ -236,6 +244,7 @@ impl Report {
 
 /// What all checkers say of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Results {
     /// The verdict on the run.
     pub verdict: Verdict,
@@ -260,6 +269,7 @@ impl Results {
 /// An order that goes no further. Operations are told by their indices among those of the history that was
 /// judged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct DeadEnd {
     /// The operations that fit, one after the other.
     pub order: Vec<usize>,

@@ -7,10 +7,10 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_bundle::{Bundle, Listed, Source};
 use duress_engine::Failure;
-use serde_json::json;
 
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -54,11 +54,19 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     };
     let listed = listed.map_err(|e| Failure::infrastructure(&format!("can't write {}", output.display()), e))?;
     if args.json {
-        let file = |file: &Listed| json!({ "name": file.name, "bytes": file.bytes, "masked": file.masked });
+        let file =
+            |file: &Listed| json::FileRow { name: file.name.to_string(), bytes: file.bytes, masked: file.masked };
         let files: Vec<_> = listed.iter().map(file).collect();
         let written = (!args.dry_run).then(|| output.to_string_lossy());
         let masked = bundle.masked();
-        console::json("bundle", Some(&bundle.scenario), json!({ "file": written, "files": files, "masked": masked }));
+        console::json(
+            Some(&bundle.scenario),
+            &json::BundleOutput {
+                file: written.as_ref().map(ToString::to_string),
+                files,
+                masked: masked.iter().map(ToString::to_string).collect(),
+            },
+        );
     } else if args.dry_run {
         print_listing(&bundle, &listed);
         println!("nothing was written");

@@ -6,11 +6,11 @@ use clap::Args;
 use duress_engine::{Failure, scenario};
 use duress_validate::classify;
 use duress_validate::classify::{Classification, RUNS};
-use serde_json::json;
 
 use crate::args::ScenarioArgs;
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -38,13 +38,21 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         scenario,
     } = classify::classify(engine(), args.asked.scenario.as_deref(), &args.asked.options(None))?;
     if args.asked.json {
-        let result = json!({
-            "class": class,
-            "runs": RUNS,
-            "cut": { "reads_served": reads, "changes_served": changes, "inconsistent_runs": partition_violations },
-            "whole": { "read_round_trips": read, "change_round_trips": change, "inconsistent_runs": slow_link_violations },
-        });
-        console::json("classify", Some(&scenario), result);
+        let result = json::ClassifyOutput {
+            class: class.to_string(),
+            runs: RUNS,
+            cut: json::PartitionedRow {
+                reads_served: reads,
+                changes_served: changes,
+                inconsistent_runs: partition_violations,
+            },
+            whole: json::ConnectedRow {
+                read_round_trips: read,
+                change_round_trips: change,
+                inconsistent_runs: slow_link_violations,
+            },
+        };
+        console::json(Some(&scenario), &result);
         return Ok(ExitCode::SUCCESS);
     }
     println!("{}: {class}\n", scenario::describe_with(&scenario, "partitions, then slow links"));

@@ -7,6 +7,7 @@ use duress_engine::Failure;
 use duress_operate::cleanup::{Outcome, clean_up};
 
 use crate::console;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -36,14 +37,14 @@ struct Tally {
     over: usize,
     failed: usize,
     /// For programs: what was found and what became of it. `None` if a person is told at once.
-    found: Option<Vec<serde_json::Value>>,
+    found: Option<Vec<json::LeftoverRow>>,
 }
 
 pub(crate) fn run(args: &CleanupArgs) -> Result<ExitCode, Failure> {
     let mut tally = Tally { found: args.json.then(Vec::new), ..Tally::default() };
     clean_up(args.dry_run, &mut |what, outcome| tally.tell(what, outcome, args.dry_run))?;
-    if let Some(found) = &tally.found {
-        console::json("cleanup", None, serde_json::json!({ "dry_run": args.dry_run, "found": found }));
+    if let Some(found) = tally.found.take() {
+        console::json(None, &json::CleanupOutput { dry_run: args.dry_run, found });
     }
     if tally.failed > 0 {
         return Err(Failure::Infrastructure(format!("{} could not be undone", tally.failed)));
@@ -74,7 +75,11 @@ impl Tally {
         match &mut self.found {
             Some(found) => {
                 let became = became.to_lowercase().replace(' ', "-");
-                found.push(serde_json::json!({ "what": what, "became": became, "why": why }));
+                found.push(json::LeftoverRow {
+                    what: what.to_string(),
+                    became: became.to_string(),
+                    why: why.as_ref().map(ToString::to_string),
+                });
             }
             None => println!("{became}: {what}{}", why.map_or_else(String::new, |why| format!(": {why}"))),
         }

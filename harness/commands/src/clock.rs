@@ -13,6 +13,7 @@ use duress_operate::clock_skew;
 use duress_operate::clock_skew::Selection;
 
 use crate::console;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -166,17 +167,17 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
 fn show(args: &ClockArgs, pid: i32, state: &State) {
     if args.json {
         let clock = |reading: &duress_clock::Reading| {
-            let value = serde_json::json!({
-                "skewed": reading.skewed,
-                "ahead_ns": reading.ahead_ns,
-                "rate_ppm": reading.rate_ppm,
-                "reads": reading.reads,
-            });
+            let value = json::ClockRow {
+                skewed: reading.skewed,
+                ahead_ns: reading.ahead_ns,
+                rate_ppm: reading.rate_ppm,
+                reads: reading.reads,
+            };
             (reading.clock.to_string(), value)
         };
-        let clocks: serde_json::Map<String, serde_json::Value> = state.clocks.iter().map(clock).collect();
-        let state = serde_json::json!({ "pid": pid, "replaced": state.replaced, "clocks": clocks });
-        say(&console::object("clock", None, state).to_string());
+        let clocks = state.clocks.iter().map(clock).collect();
+        let state = json::ClockOutput { pid, replaced: state.replaced, clocks };
+        say(&console::object(None, &state).to_string());
         return;
     }
     if !state.replaced {

@@ -9,12 +9,12 @@ use duress_hunt::statistics;
 use duress_scenario::Scenario;
 use duress_validate::compare;
 use duress_validate::compare::{Comparison, Difference};
-use serde_json::json;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
+use crate::json;
 use crate::{console, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -64,15 +64,26 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         let words = |value: f64| format!("{value:.1} {unit}").trim_end().to_owned();
         let difference = if apart.abs() > bound { format!("{apart:+.1} ± {bound:.1}") } else { "none seen".into() };
         builder.push_record([name.to_owned(), words(a), words(b), difference]);
-        figures.push(json!({ "name": name, "unit": unit, "a": a, "b": b, "difference": apart, "bound": bound }));
+        figures.push(json::MetricRow {
+            name: name.to_string(),
+            unit: unit.to_string(),
+            a,
+            b,
+            difference: apart,
+            bound,
+        });
     }
     let runs = u64::from(args.runs);
     let share = |violations: u64| format!("{violations} of {runs}");
     builder.push_record(["runs that broke a promise".to_owned(), share(a), share(b), String::new()]);
     if args.asked.json {
-        let side = |scenario: &Scenario, violations: u64| json!({ "what": scenario::describe(scenario), "promises": scenario.target.facts().promises, "broke": violations });
-        let result = json!({ "runs": runs, "a": side(&one, a), "b": side(&other, b), "figures": figures });
-        console::json("compare", Some(&one), result);
+        let side = |scenario: &Scenario, violations: u64| json::SideRow {
+            what: scenario::describe(scenario).to_string(),
+            promises: scenario.target.facts().promises.to_string(),
+            broke: violations,
+        };
+        let result = json::CompareOutput { runs, a: side(&one, a), b: side(&other, b), figures };
+        console::json(Some(&one), &result);
         return Ok(ExitCode::SUCCESS);
     }
     println!("\n{}", builder.build().with(Style::sharp()));

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_engine::{Failure, SIM, script};
 use duress_suite::conformance::{in_reality, in_sim, wrong};
-use serde_json::json;
 
 use crate::frontend::engine;
+use crate::json;
 use crate::{backends, console};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -60,13 +60,13 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
         if args.json {
             failed += usize::from(!wrong.is_empty());
             let runs: Vec<_> = played.iter().map(|played| played.directory.to_string_lossy()).collect();
-            results.push(json!({
-                "script": file.to_string_lossy(),
-                "as_expected": wrong.is_empty(),
-                "wrong": wrong,
-                "worlds": worlds,
-                "runs": runs,
-            }));
+            results.push(json::ScriptRow {
+                script: file.to_string_lossy().into_owned(),
+                as_expected: wrong.is_empty(),
+                wrong,
+                worlds: worlds.iter().map(ToString::to_string).collect(),
+                runs: runs.iter().map(ToString::to_string).collect(),
+            });
             continue;
         }
         match wrong.is_empty() {
@@ -80,7 +80,7 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
         }
     }
     if args.json {
-        console::json("conform", None, json!({ "failed": failed, "scripts": results }));
+        console::json(None, &json::ConformOutput { failed, scripts: results });
     }
     Ok(ExitCode::from(u8::from(failed > 0)))
 }

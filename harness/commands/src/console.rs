@@ -13,14 +13,15 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use duress_checker_api::{Class, Verdict};
 use duress_engine::{Failure, program};
-use duress_formats::Loss;
 use duress_report::ci::word;
 use duress_report::terminal;
 use duress_report::terminal::Options;
 use duress_report::text::{printable, without_log_commands};
 use duress_scenario::Scenario;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
+
+use crate::json;
 
 macro_rules! print {
     ($($words:tt)*) => { $crate::console::say(format_args!($($words)*)) };
@@ -126,45 +127,38 @@ pub(crate) fn wants_json() -> bool {
         || words.windows(2).any(form)
 }
 
-/// The version of what `--json` prints: `docs/schema/output.json`. It changes when a member goes or means
-/// something else, not when one is added.
-const SCHEMA: u32 = 1;
-
-/// Says what came of a command as one JSON object, with what made it: the version and commit of this
-/// program and, where there is one, the scenario's name and seed. Whatever has a verdict has an outcome, too.
-pub(crate) fn json(command: &str, scenario: Option<&Scenario>, result: Value) {
-    write(escaped(&format!("{:#}\n", object(command, scenario, result))).as_bytes());
+/// Prints a command's output as one JSON object.
+pub(crate) fn json(scenario: Option<&Scenario>, output: &impl json::CommandOutput) {
+    write(escaped(&format!("{:#}\n", object(scenario, output))).as_bytes());
 }
 
-/// That object.
-pub(crate) fn object(command: &str, scenario: Option<&Scenario>, result: Value) -> Value {
-    let mut object = json!({
-        "schema": SCHEMA,
-        "command": command,
-        "version": env!("CARGO_PKG_VERSION"),
-        "commit": program::commit(),
-    });
-    let judged = if result["results"].is_object() { &result["results"] } else { &result };
-    if let Ok(verdict) = Verdict::deserialize(&judged["verdict"]) {
-        let class = Class::deserialize(&judged["class"]).ok();
-        let class = class.or(match verdict {
+/// Merges a command's output with the fields that all commands share.
+pub(crate) fn object<O: json::CommandOutput>(scenario: Option<&Scenario>, output: &O) -> Value {
+    with_envelope(O::COMMAND, scenario, json::to_value(output))
+}
+
+fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> Value {
+    let results = if output["results"].is_object() { &output["results"] } else { &output };
+    let outcome = Verdict::deserialize(&results["verdict"]).ok().map(|verdict| {
+        word(Class::deserialize(&results["class"]).ok().or(match verdict {
             Verdict::Valid => None,
             Verdict::Unknown => Some(Class::Inconclusive),
             Verdict::Invalid => Some(Class::Bug),
-        });
-        object["outcome"] = word(class).into();
+        }))
+    });
+    let mut merged = json::to_value(&json::Envelope {
+        schema: json::SCHEMA_VERSION,
+        command: command.into(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        commit: program::commit().map(String::from),
+        outcome: outcome.map(String::from),
+        scenario: scenario.map(|scenario| scenario.name.to_string()),
+        seed: scenario.map(|scenario| scenario.seed),
+    });
+    if let (Value::Object(merged), Value::Object(fields)) = (&mut merged, output) {
+        merged.extend(fields);
     }
-    if let Value::Object(members) = &mut object {
-        if let Some(scenario) = scenario {
-            members.insert("scenario".into(), scenario.name.as_str().into());
-            members.insert("seed".into(), scenario.seed.into());
-        }
-        match result {
-            Value::Object(more) => members.extend(more),
-            other => drop(members.insert("result".into(), other)),
-        }
-    }
-    object
+    merged
 }
 
 /// Two things can't be on standard output.
@@ -175,11 +169,6 @@ pub(crate) fn apart(json: bool, written: &Path) -> Result<(), Failure> {
     }
 }
 
-/// What a format could not say, for programs.
-pub(crate) fn lost(losses: &[Loss]) -> Value {
-    losses.iter().map(|loss| json!({ "what": loss.what, "count": loss.count, "grave": loss.grave })).collect()
-}
-
 /// Why a command could not do its work, as the program's last words.
 pub(crate) fn failure(failure: &Failure) {
     error(failure.kind(), failure.number(), failure);
@@ -188,8 +177,8 @@ pub(crate) fn failure(failure: &Failure) {
 /// An error in words, as the program's last.
 pub(crate) fn error(kind: &str, code: u8, message: &dyn Display) {
     if wants_json() {
-        let message = message.to_string();
-        tell(format_args!("{}", json!({ "error": { "kind": kind, "code": code, "message": message } })));
+        let error = json::ErrorDetail { kind: kind.into(), code, message: message.to_string() };
+        tell(format_args!("{}", json::to_value(&json::ErrorOutput { error })));
     } else {
         tell(format_args!("{}: {message}", program::name()));
     }

@@ -8,11 +8,11 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_engine::Failure;
 use duress_formats::{Format, Loss, losses, write};
-use serde_json::json;
 
 use crate::check::input;
 use crate::check::input::{Named, Reading};
 use crate::console;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -73,8 +73,13 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     file.flush().map_err(failed)?;
     if args.json {
         let operations = read.history.operations.len();
-        let written = json!({ "file": args.out.to_string_lossy(), "format": to.name(), "operations": operations, "lost": console::lost(&lost) });
-        console::json("convert", None, written);
+        let written = json::ConvertOutput {
+            file: args.out.to_string_lossy().into_owned(),
+            format: to.name().to_string(),
+            operations,
+            lost: json::losses(&lost),
+        };
+        console::json(None, &written);
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,10 +7,10 @@ use clap::Args;
 use duress_artifacts::diagram::{Drawing, render};
 use duress_core::history::Time;
 use duress_engine::{Failure, files, scenario};
-use serde_json::json;
 
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -53,8 +53,13 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     if args.json {
         let millis = |time: Time| time.0 as f64 / 1e6;
         let file = args.output.as_deref().map(Path::to_string_lossy);
-        let drawn = json!({ "file": file, "from_ms": millis(from), "to_ms": millis(to), "same_run": same_run });
-        console::json("diagram", None, drawn);
+        let drawn = json::DiagramOutput {
+            file: file.as_ref().map(ToString::to_string),
+            from_ms: millis(from),
+            to_ms: millis(to),
+            same_run,
+        };
+        console::json(None, &drawn);
     }
     Ok(ExitCode::SUCCESS)
 }

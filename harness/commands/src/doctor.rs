@@ -12,6 +12,7 @@ use duress_report::terminal;
 use tabled::builder::Builder;
 
 use crate::frontend::engine;
+use crate::json;
 use crate::{backends, console};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -72,7 +73,7 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     };
     let lacking = checks.iter().filter(|check| check.state == State::Lacking).count();
     if args.json {
-        console::json("doctor", None, serde_json::json!({ "ok": lacking == 0, "checks": checks }));
+        console::json(None, &json::DoctorOutput { ok: lacking == 0, checks: checks.clone() });
     } else if std::io::stdout().is_terminal() {
         println!("{}", table(&checks));
     } else {

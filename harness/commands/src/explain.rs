@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_engine::{Failure, program};
-use serde_json::json;
 
 use self::search::{Pages, lookup, title};
 use crate::console;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -33,8 +33,11 @@ pub(crate) fn explain(args: &ExplainArgs, pages: Pages) -> Result<ExitCode, Fail
     if topic.is_empty() {
         let pages: Vec<_> = pages.iter().map(|(name, text)| (*name, title(text))).collect();
         if args.json {
-            let pages: Vec<_> = pages.iter().map(|(name, title)| json!({ "name": name, "title": title })).collect();
-            console::json("explain", None, json!({ "pages": pages }));
+            let pages: Vec<_> = pages
+                .iter()
+                .map(|(name, title)| json::PageRow { name: name.to_string(), title: title.to_string() })
+                .collect();
+            console::json(None, &json::ExplainOutput { pages: Some(pages), ..Default::default() });
         } else {
             pages.iter().for_each(|(name, title)| println!("{name:<14} {title}"));
             println!("\n{} explain PAGE shows one; words of a heading do, too", program::name());
@@ -46,7 +49,10 @@ pub(crate) fn explain(args: &ExplainArgs, pages: Pages) -> Result<ExitCode, Fail
         Failure::Usage(format!("nothing explains {topic:?}; there are {}", names.join(", ")))
     })?;
     match args.json {
-        true => console::json("explain", None, json!({ "page": page, "text": text })),
+        true => console::json(
+            None,
+            &json::ExplainOutput { page: Some(page.to_string()), text: Some(text.to_string()), ..Default::default() },
+        ),
         false => console::write(format!("{}\n", text.trim_end()).as_bytes()),
     }
     Ok(ExitCode::SUCCESS)

@@ -11,10 +11,10 @@ use duress_detect::declare_model;
 use duress_engine::Failure;
 use duress_formats::{Format, header_lines, write};
 use duress_synth::{Label, Request};
-use serde_json::json;
 
 use crate::check::input::{Named, format};
 use crate::check::level;
+use crate::json;
 use crate::{console, convert};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -152,12 +152,18 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     let lost = write(&made.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
     if args.json {
-        let written = json!({
-            "file": path.to_string_lossy(), "format": to.name(), "seed": seed, "model": args.model, "anomaly": args.anomaly,
-            "operations": made.history.operations.len(), "label": word(made.label), "line": line(&made, to),
-            "lost": console::lost(&lost),
-        });
-        console::json("generate", None, written);
+        let written = json::GenerateOutput {
+            file: path.to_string_lossy().into_owned(),
+            format: to.name().to_string(),
+            seed,
+            model: args.model.to_string(),
+            anomaly: args.anomaly.as_ref().map(ToString::to_string),
+            operations: made.history.operations.len(),
+            label: word(made.label).to_string(),
+            line: line(&made, to),
+            lost: json::losses(&lost),
+        };
+        console::json(None, &written);
         return Ok(ExitCode::SUCCESS);
     }
     for loss in lost.iter().filter(|loss| loss.grave) {

@@ -20,10 +20,10 @@ use duress_fault::Kind;
 use duress_hunt::{Divergence, Extras, Hunted, Progress, statistics};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
-use serde_json::json;
 
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
+use crate::json;
 use crate::{console, options, reports};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -121,21 +121,21 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     })?;
     let respected = price_of_lies(&scenario, &how.extras.kinds).or_else(|| assumption(&scenario, &how.extras));
     let mut results = results(&report, respected.as_deref());
-    write(&directory.path().join("hunt.json"), format!("{results:#}\n").as_bytes())?;
-    let stored = coverage::stored(&report.coverage);
+    let mut stored = json::to_value(&results);
+    if let Some(fields) = stored.as_object_mut() {
+        fields.remove("report");
+    }
+    write(&directory.path().join("hunt.json"), format!("{stored:#}\n").as_bytes())?;
+    let stored = json::to_value(&results.coverage);
     write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
     let outcome = report::Outcome { scenario: &scenario, report: &report };
     if !args.reports.no_report {
         outcome.page(&directory);
     }
     if asked.json {
-        results["report"] = directory
-            .report()
-            .is_file()
-            .then(|| directory.report())
-            .map(|file| json!(file.to_string_lossy()))
-            .unwrap_or_default();
-        console::json("hunt", Some(&scenario), results);
+        results.report =
+            directory.report().is_file().then(|| directory.report()).map(|file| file.to_string_lossy().into_owned());
+        console::json(Some(&scenario), &results);
     } else {
         say(coverage::table(&report.coverage));
         say(facts(&report.stats));
@@ -183,37 +183,46 @@ fn summary(hunted: &Hunted) -> String {
     )
 }
 
-fn results(report: &HuntReport, assumption: Option<&str>) -> serde_json::Value {
+fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
     let (hunted, verdict) = (&report.stats, report.verdict);
-    let findings: Vec<_> = report.findings.iter().map(Finding::results).collect();
-    let nondeterminism = hunted.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| {
-json!({ "seed": seed, "event": event, "first": first, "second": second })
-});
+    let findings: Vec<_> = report.findings.iter().map(json::FindingRow::from).collect();
+    let nondeterminism =
+        hunted.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| json::DivergenceRow {
+            seed: *seed,
+            event: *event,
+            first: first.as_ref().map(ToString::to_string),
+            second: second.as_ref().map(ToString::to_string),
+        });
     let inconclusive = (verdict == Verdict::Unknown).then_some(Class::Inconclusive);
     let class = report.findings.iter().map(Finding::class).max().or(inconclusive);
-    json!({
-        "verdict": verdict,
-        "class": class,
-        "interrupted": hunted.interrupted,
-        "statistics": statistics::in_words(hunted.failed, hunted.failed + hunted.clean()),
-        "runs": hunted.runs,
-        "clean": hunted.clean(),
-        "failed": hunted.failed,
-        "unknown": hunted.unknown,
-        "first_unknown_seed": hunted.first_unknown,
-        "reasons": hunted.reasons,
-        "failure_rate_at_most": statistics::upper_bound(hunted.failed, hunted.failed + hunted.clean()),
-        "operations": { "ok": hunted.operations[0], "fail": hunted.operations[1], "info": hunted.operations[2] },
-        "events": hunted.events,
-        "simulated_s": hunted.simulated.as_secs_f64(),
-        "elapsed_s": hunted.elapsed.as_secs_f64(),
-        "findings": findings,
-        "facts": hunted.facts,
-        "coverage": coverage::stored(&report.coverage),
-        "assumption": assumption,
-        "first_unknown_repro": report.undecided.as_ref().map(|file| file.to_string_lossy()),
-        "nondeterminism": nondeterminism,
-    })
+    json::HuntOutput {
+        verdict,
+        class,
+        interrupted: hunted.interrupted,
+        statistics: statistics::in_words(hunted.failed, hunted.failed + hunted.clean()).to_string(),
+        runs: hunted.runs,
+        clean: hunted.clean(),
+        failed: hunted.failed,
+        unknown: hunted.unknown,
+        first_unknown_seed: hunted.first_unknown,
+        reasons: hunted.reasons.clone(),
+        failure_rate_at_most: statistics::upper_bound(hunted.failed, hunted.failed + hunted.clean()),
+        operations: json::OutcomeCounts {
+            ok: hunted.operations[0],
+            fail: hunted.operations[1],
+            info: hunted.operations[2],
+        },
+        events: hunted.events,
+        simulated_s: hunted.simulated.as_secs_f64(),
+        elapsed_s: hunted.elapsed.as_secs_f64(),
+        findings,
+        facts: hunted.facts.clone(),
+        coverage: coverage::stored(&report.coverage),
+        assumption: assumption.as_ref().map(ToString::to_string),
+        first_unknown_repro: report.undecided.as_ref().map(|file| file.to_string_lossy()).map(String::from),
+        nondeterminism,
+        report: None,
+    }
 }
 
 /// What nodes stated of themselves, and how often.

@@ -10,6 +10,7 @@ use duress_report::text::shell_path;
 
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -61,7 +62,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     }
     let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();
     if args.json {
-        console::json("init", None, serde_json::json!({ "files": files }));
+        console::json(None, &json::InitOutput { files });
         return Ok(ExitCode::SUCCESS);
     }
     files.iter().for_each(|file| println!("wrote {file}"));

@@ -35,6 +35,7 @@ mod generate;
 mod hunt;
 mod init;
 mod internal;
+mod json;
 mod list;
 mod maelstrom;
 mod model;

@@ -13,6 +13,7 @@ use tabled::settings::{Style, Width};
 
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 /// Reported for every run that stored data, without being chosen.
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
@@ -55,7 +56,9 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
     let sections = sections.into_iter();
     if args.json {
         let lists = sections.map(|what| (what.to_owned(), section(what, &plugs).json()));
-        console::json("list", None, Value::Object(lists.collect()));
+        let output: json::ListOutput = serde_json::from_value(Value::Object(lists.collect()))
+            .expect("the columns of every list are fields of `ListRow`");
+        console::json(None, &output);
         return Ok(ExitCode::SUCCESS);
     }
     for what in sections {

@@ -13,11 +13,11 @@ use duress_hunt::{What, trace};
 use duress_model_check::{Place, Progress, Story};
 use duress_scenario::{Options, Scenario};
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::json;
 use smol_str::ToSmolStr;
 
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -152,7 +152,7 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     }
     let report = explored(model);
     if args.json {
-        console::json("model", Some(&scenario), results(&scenario, &report));
+        console::json(Some(&scenario), &results(&scenario, &report));
     } else {
         println!("{report}");
         if let Some(counterexample) = report.outcome.counterexample.as_ref().filter(|_| args.chart) {
@@ -226,26 +226,35 @@ fn chart(scenario: &Scenario, story: &Story) -> String {
     trace::numbered(&scenario.node_names(), &steps)
 }
 
-fn results(scenario: &Scenario, report: &ModelCheckReport) -> serde_json::Value {
+fn results(scenario: &Scenario, report: &ModelCheckReport) -> json::ModelOutput {
     let ModelCheckReport { verdict, outcome, elapsed, .. } = report;
     let counterexample = outcome.counterexample.as_ref().map(|story| {
-        let steps: Vec<_> = story.steps.iter().map(|step| json!({ "what": step.what, "then": step.then })).collect();
-        json!({ "broken": story.broken, "start": story.start, "steps": steps, "end": story.end })
+        let steps: Vec<_> = story
+            .steps
+            .iter()
+            .map(|step| json::ModelStep { what: step.what.to_string(), then: step.then.clone() })
+            .collect();
+        json::ModelTrace {
+            broken: story.broken.to_string(),
+            start: story.start.to_string(),
+            steps,
+            end: story.end.to_string(),
+        }
     });
-    json!({
-        "verdict": verdict,
-        "target": scenario.target.kind(),
-        "nodes": scenario.target.nodes(),
-        "bug": scenario.target.bug().map(|bug| bug.name),
-        "bounds": outcome.bounds.to_string(),
-        "complete": outcome.complete(),
-        "extent": report.extent(),
-        "unique_states": outcome.unique_states,
-        "steps": outcome.steps,
-        "depth": outcome.max_depth,
-        "seconds": elapsed.as_secs_f64(),
-        "states_per_second": report.states_per_second(),
-        "never_seen": outcome.never_seen,
-        "counterexample": counterexample,
-    })
+    json::ModelOutput {
+        verdict: *verdict,
+        target: scenario.target.kind().to_string(),
+        nodes: scenario.target.nodes(),
+        bug: scenario.target.bug().map(|bug| bug.name).map(String::from),
+        bounds: outcome.bounds.to_string(),
+        complete: outcome.complete(),
+        extent: report.extent().to_string(),
+        unique_states: outcome.unique_states,
+        steps: outcome.steps,
+        depth: outcome.max_depth,
+        seconds: elapsed.as_secs_f64(),
+        states_per_second: report.states_per_second(),
+        never_seen: outcome.never_seen.iter().map(ToString::to_string).collect(),
+        counterexample,
+    }
 }

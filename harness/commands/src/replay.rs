@@ -14,9 +14,9 @@ use duress_engine::scenario::describe;
 use duress_engine::{Failure, RunDir, SIM, assemble, exit, files, program, real, replay};
 use duress_hunt::{Property, Repro};
 use duress_scenario::Scenario;
-use serde_json::json;
 
 use crate::frontend::engine;
+use crate::json;
 use crate::{backends, console};
 
 #[derive(Debug, Args)]
@@ -149,7 +149,7 @@ fn play(
     let mut runs = Vec::new();
     let mut finished = |number: u32, directory: &RunDir, said: &str| {
         if args.json {
-            runs.push(json!({ "run": directory.path().to_string_lossy(), "said": said }));
+            runs.push(json::ReplayRow { run: directory.path().to_string_lossy().into_owned(), said: said.to_string() });
         } else {
             println!("{number:>4} of {}: {said}   {}", args.times, directory.path().display());
         }
@@ -158,13 +158,23 @@ fn play(
     let (verdict, words) = (tally.verdict(args.times), tally.words(property, args.times));
     if args.json {
         let property = property.name();
-        let counts = json!({
-            "shown": tally.shown, "valid": tally.valid, "other": tally.other, "unknown": tally.unknown, "failed": tally.failed,
-        });
-        let verdict = verdict.as_ref().ok();
-        let result =
-            json!({ "verdict": verdict, "property": property, "summary": words, "counts": counts, "runs": runs });
-        console::json("replay", Some(scenario), result);
+        let counts = json::ReplayCounts {
+            shown: tally.shown,
+            valid: tally.valid,
+            other: tally.other,
+            unknown: tally.unknown,
+            failed: tally.failed,
+        };
+        let verdict = verdict.as_ref().ok().copied();
+        let result = json::ReplayOutput {
+            verdict,
+            property: property.to_string(),
+            summary: words.to_string(),
+            counts: Some(counts),
+            runs: Some(runs),
+            ..Default::default()
+        };
+        console::json(Some(scenario), &result);
     } else {
         println!("\n{words}");
     }

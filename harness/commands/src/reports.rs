@@ -15,6 +15,7 @@ use duress_report::{ci, perfetto, terminal};
 use duress_scenario::Scenario;
 
 use crate::args::ReportArgs;
+use crate::json;
 use crate::{console, report_files};
 
 /// Writes the CI reports and returns the exit code of the verdict.
@@ -63,16 +64,16 @@ pub(crate) fn show_with(
 ) {
     let caveat = caveat(judged, directory, scenario);
     if json {
-        let shown = serde_json::json!({
-            "run": directory.path().to_string_lossy(),
-            "results": judged.results,
-            "caveat": caveat,
-            "story": story(judged),
-            "again": again,
-            "report": page.map(Path::to_string_lossy),
-            "anomalies": judged.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect::<Vec<_>>(),
-        });
-        return console::json("run", Some(scenario), shown);
+        let shown = json::RunOutput {
+            run: directory.path().to_string_lossy().into_owned(),
+            results: judged.results.clone(),
+            caveat: caveat.as_ref().map(ToString::to_string),
+            story: story(judged),
+            again: again.to_string(),
+            report: page.map(Path::to_string_lossy).map(String::from),
+            anomalies: judged.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect(),
+        };
+        return console::json(Some(scenario), &shown);
     }
     print!("{}", terminal::summary(&judged.results, &judged.facts, caveat.as_deref(), console::options()));
     println!("\nthe whole story: {}", page.unwrap_or(directory.path()).display());

@@ -10,10 +10,10 @@ use duress_engine::{Failure, scenario};
 use duress_fault::{Schedule, Timed, Trigger};
 use duress_report::terminal;
 use duress_scenario::{Heal, Scenario, format_duration};
-use serde_json::json;
 use tabled::builder::Builder;
 
 use crate::args::ScenarioArgs;
+use crate::json;
 use crate::{console, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -40,7 +40,7 @@ pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
     let schedule = scenario.schedule(Seed(seed));
     let rows = rows(&schedule);
     if args.asked.json {
-        console::json("schedule", Some(&scenario), as_json(&scenario, seed, &rows));
+        console::json(Some(&scenario), &as_json(&scenario, seed, &rows));
         return Ok(ExitCode::SUCCESS);
     }
     println!("{}", scenario::describe(&scenario));
@@ -107,32 +107,30 @@ fn rounded(duration: Duration) -> String {
     format_duration(if ms.is_zero() { duration } else { ms })
 }
 
-fn as_json(scenario: &Scenario, seed: u64, rows: &[(&Timed, Option<Duration>)]) -> serde_json::Value {
+fn as_json(scenario: &Scenario, seed: u64, rows: &[(&Timed, Option<Duration>)]) -> json::ScheduleOutput {
     let ms = |duration: Duration| duration.as_secs_f64() * 1e3;
-    let faults: Vec<serde_json::Value> = rows
+    let faults: Vec<_> = rows
         .iter()
-        .map(|(timed, earliest)| {
-            json!({
-                "fault": timed.number,
-                "when": timed.when.as_ref().map(ToString::to_string),
-                "at_ms": timed.when.is_none().then(|| ms(timed.at)),
-                "after_ms": timed.when.as_ref().map(|_| ms(timed.at)),
-                "earliest_ms": earliest.map(ms),
-                "lasts_ms": ms(timed.lasts),
-                "kind": timed.fault.kind().name(),
-                "what": timed.fault.to_string(),
-            })
+        .map(|(timed, earliest)| json::ScheduleRow {
+            fault: timed.number,
+            when: timed.when.as_ref().map(ToString::to_string),
+            at_ms: timed.when.is_none().then(|| ms(timed.at)),
+            after_ms: timed.when.as_ref().map(|_| ms(timed.at)),
+            earliest_ms: earliest.map(ms),
+            lasts_ms: ms(timed.lasts),
+            kind: timed.fault.kind().name().to_string(),
+            what: timed.fault.to_string(),
         })
         .collect();
-    json!({
-        "scenario": scenario.name,
-        "seed": seed,
-        "time_ms": ms(scenario.time),
-        "recovery_ms": ms(scenario.limits.recovery),
-        "healed_first": match scenario.limits.heal {
+    json::ScheduleOutput {
+        scenario: scenario.name.to_string(),
+        seed,
+        time_ms: ms(scenario.time),
+        recovery_ms: ms(scenario.limits.recovery),
+        healed_first: match scenario.limits.heal {
             Some(Heal::Quorum) => scenario.target.quorum(),
             _ => None,
         },
-        "faults": faults,
-    })
+        faults,
+    }
 }

@@ -11,6 +11,7 @@ use duress_web::{Limits, Options};
 use crate::check::input::size;
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -54,7 +55,7 @@ pub(crate) fn serve(args: &ServeArgs) -> Result<ExitCode, Failure> {
     let options =
         Options { directory: args.directory.clone(), listen: args.listen, limits, allow_programs: args.allow_programs };
     duress_web::serve(engine(), &options, &|url| match args.json {
-        true => console::json("serve", None, serde_json::json!({ "url": url })),
+        true => console::json(None, &json::ServeOutput { url: url.to_string() }),
         false => println!("{url} has the runs of {}; Ctrl-C ends it", args.directory.display()),
     })?;
     Ok(ExitCode::SUCCESS)

@@ -9,11 +9,11 @@ use duress_engine::{Failure, exit, scenario};
 use duress_report::ci::word;
 use duress_suite::bisect::{Bisection, Tried};
 use duress_suite::{Done, Options, Outcome, Partition, Progress, Suite, bisect};
-use serde_json::json;
 
 use crate::args::ReportArgs;
 use crate::check::input::size;
 use crate::frontend::engine;
+use crate::json;
 use crate::{console, report_files, reports};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -97,9 +97,14 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
     let Outcome { ref suite, entries: ref done, verdict, class, ref directory } = outcome;
     if args.json {
         console::json(
-            "suite",
             None,
-            json!({ "suite": suite.name, "run": directory.path().to_string_lossy(), "verdict": verdict, "outcome": word(class), "entries": done }),
+            &json::SuiteOutput {
+                suite: suite.name.to_string(),
+                run: directory.path().to_string_lossy().into_owned(),
+                verdict,
+                outcome: word(class).to_string(),
+                entries: done.clone(),
+            },
         );
     } else {
         println!("\n{}", outcome.summary());
@@ -156,9 +161,19 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
     let Bisection { good, bad, subject, date, unsure, tried } =
         bisect::bisect(engine(), suite, good, bad, &options, &show)?;
     if args.json {
-        let first = (unsure == 0).then(|| json!({ "commit": bad, "subject": subject, "date": date }));
-        let said = json!({ "suite": suite.name, "good": good, "bad": bad, "first_bad": first, "tried": tried });
-        console::json("bisect", None, said);
+        let first = (unsure == 0).then(|| json::CommitRow {
+            commit: bad.to_string(),
+            subject: subject.to_string(),
+            date: date.to_string(),
+        });
+        let said = json::BisectOutput {
+            suite: suite.name.to_string(),
+            good: good.to_string(),
+            bad: bad.to_string(),
+            first_bad: first,
+            tried,
+        };
+        console::json(None, &said);
     } else if unsure == 0 {
         println!("\nThe first bad commit is {bad} of {date}: {subject}");
     } else {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_checker_api::{Budget, Results, Verdict};
 use duress_core::history::packed::Compact;
-use duress_core::history::{Failed, Format, Imported, Name, NilRead, Operation, Remark};
+use duress_core::history::{Failed, Format, Imported, NilRead, Operation};
 
 use crate::terminal::{self, Options};
 use crate::timeline::{self, Timeline};
@@ -52,6 +52,7 @@ pub struct Judgement {
 
 /// How many operations ended in which way, and how many processes and keys there are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Counts {
     /// All operations.
     pub operations: usize,
@@ -85,7 +86,13 @@ impl Counts {
 }
 
 impl Checked<'_> {
-    fn counts(&self) -> Counts {
+    /// The name of the history's format, or `unknown` if the history was not read to its end.
+    pub fn format_name(&self) -> &'static str {
+        self.whole.map_or("unknown", |_| self.history.format.name())
+    }
+
+    /// The totals of the history.
+    pub fn counts(&self) -> Counts {
         self.whole.map(Counts::of).unwrap_or_default()
     }
 
@@ -146,7 +153,7 @@ impl Checked<'_> {
     }
 
     /// The operations that show what a report says.
-    fn timeline(&self, report: &duress_checker_api::Report) -> Timeline {
+    pub fn timeline(&self, report: &duress_checker_api::Report) -> Timeline {
         Timeline::new(&self.history.operations, self.history.conventions, &self.core(report))
     }
 
@@ -256,70 +263,6 @@ impl Checked<'_> {
         }
         facts.push(budget);
         facts
-    }
-
-    /// The judgement for programs; its fields don't change between versions but for new ones.
-    /// `anomalies` are the isolation anomalies that the reports list.
-    pub fn json(&self, anomalies: &[impl serde::Serialize]) -> serde_json::Value {
-        let counts = self.counts();
-        let models: Vec<_> = self
-            .judgements
-            .iter()
-            .map(|judgement| {
-                serde_json::json!({
-                    "model": judgement.model,
-                    "guessed_because": judgement.guess,
-                    "seconds": judgement.took.as_secs_f64(),
-                })
-            })
-            .collect();
-        let core = |report: &duress_checker_api::Report| -> Vec<_> {
-            let rows = self.timeline(report).rows.into_iter();
-            rows.map(|row| {
-                serde_json::json!({
-                    "process": row.process,
-                    "key": row.key,
-                    "operation": row.words,
-                    "outcome": row.outcome,
-                    "invoked_line": row.lines.0,
-                    "completed_line": row.lines.1,
-                })
-            })
-            .collect()
-        };
-        let cores: Vec<_> = self.results.reports.iter().map(core).collect();
-        let account = &self.history.account;
-        let remark =
-            |remark: &Remark| serde_json::json!({"what": remark.what, "count": remark.count, "line": remark.line});
-        let name = |name: &Name| serde_json::json!({"process": name.process.0, "name": name.name});
-        serde_json::json!({
-            "history": {
-                "name": self.name,
-                "format": self.whole.map_or("unknown", |_| self.history.format.name()),
-                "bytes": self.bytes,
-                "read_seconds": self.read.as_secs_f64(),
-                "independent": self.history.independent,
-                "counts": counts,
-                "notes": account.remarks.iter().map(remark).collect::<Vec<_>>(),
-                "names": account.names.iter().map(name).collect::<Vec<_>>(),
-                "nil_read": match self.history.conventions.nil_read {
-                    NilRead::Unset => "unset",
-                    NilRead::Unknown => "unknown",
-                },
-                "failed": match self.history.conventions.failed {
-                    Failed::Drop => "drop",
-                    Failed::Assert => "assert",
-                },
-            },
-            "models": models,
-            "budget": {
-                "seconds": self.budget.time.as_secs_f64(),
-                "memory_bytes": self.budget.memory_bytes,
-            },
-            "results": self.results,
-            "cores": cores,
-            "anomalies": anomalies,
-        })
     }
 }
 

@@ -67,6 +67,7 @@ pub enum Wish {
 
 /// What was measured of a fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Shown {
     /// Its number.
     pub number: u64,
@@ -78,6 +79,7 @@ pub struct Shown {
 
 /// A run at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Look {
     /// Since the main phase began.
     pub seconds: f64,
@@ -99,6 +101,7 @@ pub struct Look {
 
 /// A node at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct NodeLook {
     /// Its name.
     pub name: Host,
@@ -124,6 +127,7 @@ pub struct NodeLook {
 
 /// A fault in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct FaultLook {
     /// Its number, by which it can be healed.
     pub number: u64,

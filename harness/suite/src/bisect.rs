@@ -49,6 +49,7 @@ pub struct Bisection {
 
 /// What came of the suite in a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Came {
     /// Every entry had the expected result.
@@ -61,6 +62,7 @@ pub enum Came {
 
 /// A commit that was tried.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Tried {
     /// The commit's hash.
     pub commit: String,

@@ -17,6 +17,7 @@ use crate::file::{Entry, Expect};
 
 /// What came of an entry. This is what a suite that is resumed knows of it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Done {
     /// The entry's name.
     pub name: String,

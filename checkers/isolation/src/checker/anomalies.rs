@@ -14,6 +14,7 @@ const MAX_LISTED: usize = 32;
 
 /// One kind of anomaly in a history, with its smallest instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct AnomalyRecord {
     /// The checker that found it.

@@ -20,6 +20,7 @@ use duress_report::text::shell_path;
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
+use crate::json;
 use crate::{console, report_files, reports};
 
 // The options that only choose how results are reported.
@@ -62,8 +63,7 @@ impl Output {
         };
         let written = self.write_page(|| html::page(&checked));
         if self.json {
-            let anomalies: Vec<_> = results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect();
-            console::json("check", None, checked.json(&anomalies));
+            console::json(None, &json::CheckOutput::from(&checked));
         } else {
             print!("{}", checked.text(self.explain, console::options()));
         }

@@ -9,11 +9,11 @@ use duress_check::{Counterexample, MinimizeOptions, Minimized, minimize};
 use duress_checker_api::Verdict;
 use duress_engine::{Failure, exit};
 use duress_formats::{Format, write};
-use serde_json::json;
 
 use super::input::Reading;
 use super::{input, model};
 use crate::console;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -53,16 +53,20 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     let model = args.model.as_deref().map(model).transpose()?;
     let options = MinimizeOptions { model, time: args.time, keep_values: args.keep_values };
     let Minimized { model, verdict, counterexample } = minimize(&read.history, &options)?;
-    let told = |result: serde_json::Value| {
-        let mut told = json!({ "verdict": verdict, "model": model, "operations": read.history.operations.len() });
-        if let (Some(told), serde_json::Value::Object(more)) = (told.as_object_mut(), result) {
-            told.extend(more);
-        }
-        console::json("reduce", None, told);
+    let output = json::ReduceOutput {
+        verdict,
+        model: model.to_string(),
+        operations: read.history.operations.len(),
+        file: None,
+        format: None,
+        kept: None,
+        complete: None,
+        tries: None,
+        lost: None,
     };
     let Some(Counterexample { history: small, complete, tries }) = counterexample else {
         if args.json {
-            told(json!({}));
+            console::json(None, &output);
             return Ok(exit::of(verdict));
         }
         eprintln!("{} is {verdict} for {model}: there is nothing to reduce", read.name);
@@ -77,10 +81,16 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         false => std::fs::write(&args.output, &bytes).map_err(failed)?,
     }
     if args.json {
-        told(json!({
-            "file": args.output.to_string_lossy(), "format": format.name(), "kept": small.operations.len(),
-            "complete": complete, "tries": tries, "lost": console::lost(&lost),
-        }));
+        let output = json::ReduceOutput {
+            file: Some(args.output.to_string_lossy().into_owned()),
+            format: Some(format.name().into()),
+            kept: Some(small.operations.len()),
+            complete: Some(complete),
+            tries: Some(tries),
+            lost: Some(json::losses(&lost)),
+            ..output
+        };
+        console::json(None, &output);
         return Ok(exit::of(Verdict::Invalid));
     }
     for loss in lost.iter().filter(|loss| loss.grave) {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use duress_engine::Failure;
 use duress_operate::registry::Kept;
-use serde_json::Value;
 
 use crate::console;
+use crate::json;
 
 /// How often `--follow` polls for new lines.
 pub(super) const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,13 +60,13 @@ impl Form {
     }
 
     /// Tells what came of a command: to programs as an object, to people as `words` say it.
-    pub(crate) fn tell(&self, command: &str, object: Value, words: impl FnOnce()) -> Result<ExitCode, Failure> {
+    pub(crate) fn tell(&self, object: &impl json::CommandOutput, words: impl FnOnce()) -> Result<ExitCode, Failure> {
         match self.output {
             Format::Yaml => {
-                let text = serde_yaml::to_string(&console::object(command, None, object));
+                let text = serde_yaml::to_string(&console::object(None, object));
                 print!("{}", text.map_err(|e| Failure::infrastructure("that can't be written as YAML", e))?);
             }
-            _ if self.json || self.output == Format::Json => console::json(command, None, object),
+            _ if self.json || self.output == Format::Json => console::json(None, object),
             _ => words(),
         }
         Ok(ExitCode::SUCCESS)

@@ -8,11 +8,11 @@ use duress_engine::{Failure, exit};
 use duress_operate::registry::Kept;
 use duress_operate::{daemon, registry};
 use duress_report::terminal;
-use serde_json::json;
 
 use super::args::Form;
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct DownArgs {
@@ -49,9 +49,14 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     }
     let object = |(kept, results): &(Kept, Option<Results>)| {
         let verdict = results.as_ref().map(|results| results.verdict);
-        json!({ "name": kept.name, "run": kept.directory.to_string_lossy(), "verdict": verdict, "results": results })
+        json::StoppedRow {
+            name: kept.name.to_string(),
+            run: kept.directory.to_string_lossy().into_owned(),
+            verdict,
+            results: results.clone(),
+        }
     };
-    args.form.tell("down", json!({ "clusters": ended.iter().map(object).collect::<Vec<_>>() }), || {
+    args.form.tell(&json::DownOutput { clusters: ended.iter().map(object).collect() }, || {
         for (kept, results) in &ended {
             if let Some(results) = results {
                 print!("{}", terminal::summary(results, &[], None, console::options()));

@@ -3,12 +3,14 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_core::history::Event;
 use duress_core::history::{EventKind, Phase, Stage, jsonl};
 use duress_engine::Failure;
 use duress_operate::tail::Tail;
-use serde_json::json;
 
 use super::args::{FOLLOW_INTERVAL, Which};
+
+use crate::json;
 
 // Which run, and whether to go on.
 #[derive(Debug, Args)]
@@ -29,8 +31,8 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
         let events = text.split(|byte| *byte == b'\n').filter_map(|line| jsonl::event(line).ok());
         let told: Vec<_> = events.filter_map(|event| Some((words(&event.kind)?, event))).collect();
         if !told.is_empty() {
-            let events: Vec<_> = told.iter().map(|(_, event)| event).collect();
-            args.which.form.tell("events", json!({ "cluster": kept.name, "events": events }), || {
+            let events: Vec<_> = told.iter().map(|(_, event)| Event::clone(event)).collect();
+            args.which.form.tell(&json::EventsOutput { cluster: kept.name.to_string(), events }, || {
                 told.iter().for_each(|(words, event)| println!("{:>9}  {words}", event.time.to_string()));
             })?;
         }

@@ -9,9 +9,10 @@ use std::process::{ExitCode, ExitStatus};
 use clap::Args;
 use duress_engine::Failure;
 use duress_operate::protocol::Wanted;
-use serde_json::json;
 
 use super::args::Which;
+
+use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExecArgs {
@@ -32,8 +33,8 @@ pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
         std::fs::read(OsString::from_vec(log)).map_err(|e| Failure::infrastructure("what it said is lost", e))?;
     let status = ExitStatus::from_raw(status);
     let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    let object = json!({ "exit": code, "said": String::from_utf8_lossy(&said) });
-    args.which.form.tell("exec", object, || {
+    let object = json::ExecOutput { exit: code, said: String::from_utf8_lossy(&said).into_owned() };
+    args.which.form.tell(&object, || {
         let _ = std::io::stdout().write_all(&said);
     })?;
     Ok(ExitCode::from(code as u8))

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::args::Which;
 use crate::frontend::engine;
+use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -82,7 +83,7 @@ pub(crate) fn faults(asked: &Faults) -> Result<ExitCode, Failure> {
                     println!("none");
                 }
             };
-            which.form.tell("fault", json!({ "in_force": look.faults }), words)
+            which.form.tell(&json::FaultOutput { in_force: Some(look.faults.clone()), ..Default::default() }, words)
         }
     }
 }
@@ -106,12 +107,17 @@ fn harm(fault: &Value, how: &How) -> Result<ExitCode, Failure> {
     }
     let shown: Shown = kept.want(&Wanted::Harm { fault: text, lasts })?;
     let heals = format!("heals in {}, or with `{} heal {}`", how.lasts, program::name(), shown.number);
-    tell(&how.which, "fault", &[shown], &heals)
+    tell(&how.which, &json::FaultOutput { faults: Some(vec![shown.clone()]), in_force: None }, &[shown], &heals)
 }
 
 /// Tells what was measured. What is not proven is a failure.
-pub(super) fn tell(which: &Which, command: &str, shown: &[Shown], last: &str) -> Result<ExitCode, Failure> {
-    which.form.tell(command, json!({ "faults": shown }), || {
+pub(super) fn tell(
+    which: &Which,
+    output: &impl json::CommandOutput,
+    shown: &[Shown],
+    last: &str,
+) -> Result<ExitCode, Failure> {
+    which.form.tell(output, || {
         for Shown { number, proven, what } in shown {
             println!("{number:>4}  {}: {what}", if *proven { "proven" } else { "NOT PROVEN" });
         }

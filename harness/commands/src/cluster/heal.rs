@@ -8,11 +8,11 @@ use duress_fault::Kind;
 use duress_operate::faults::{Recovery, recovery};
 use duress_operate::protocol::{Standing, Wanted};
 use duress_run::Shown;
-use serde_json::json;
 
 use super::args::Which;
 use super::fault::tell;
 use crate::frontend::engine;
+use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct HealArgs {
@@ -37,7 +37,7 @@ pub(crate) fn heal(args: &HealArgs) -> Result<ExitCode, Failure> {
             Recovery::TimedOut => "it does not serve yet, after 10 s".into(),
         },
     };
-    tell(&args.which, "heal", &healed, &last)
+    tell(&args.which, &json::HealOutput { faults: healed.clone() }, &healed, &last)
 }
 
 // A host, and on which cluster.
@@ -62,8 +62,8 @@ pub(crate) fn help(kinds: &[Kind], args: &Help) -> Result<ExitCode, Failure> {
     let faults: Vec<u64> = hits.map(|fault| fault.number).collect();
     if faults.is_empty() {
         let words = format!("{} is not held down by hand", args.node);
-        return args.which.form.tell("heal", json!({ "faults": [] }), || println!("{words}"));
+        return args.which.form.tell(&json::HealOutput { faults: Vec::new() }, || println!("{words}"));
     }
     let healed: Vec<Shown> = kept.want(&Wanted::Heal { faults })?;
-    tell(&args.which, "heal", &healed, &format!("{} is back", args.node))
+    tell(&args.which, &json::HealOutput { faults: healed.clone() }, &healed, &format!("{} is back", args.node))
 }

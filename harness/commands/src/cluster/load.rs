@@ -5,9 +5,10 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use duress_engine::Failure;
 use duress_operate::protocol::Wanted;
-use serde_json::json;
 
 use super::args::Which;
+
+use crate::json;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Load {
@@ -34,5 +35,5 @@ pub(crate) fn load(asked: &Load) -> Result<ExitCode, Failure> {
         Load::Stop(which) => (which, None, "clients have stopped"),
     };
     which.cluster()?.want::<()>(&Wanted::Load { rate })?;
-    which.form.tell("load", json!({ "rate": rate }), || println!("{words}"))
+    which.form.tell(&json::LoadOutput { rate }, || println!("{words}"))
 }

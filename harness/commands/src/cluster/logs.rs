@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_engine::{Failure, scenario};
 use duress_operate::tail::Tail;
-use serde_json::json;
 
 use super::args::{FOLLOW_INTERVAL, Which};
 use crate::frontend::engine;
+use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
@@ -54,8 +54,12 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
             if lines.is_empty() {
                 continue;
             }
-            let object = json!({ "cluster": kept.name, "node": name, "lines": lines });
-            args.which.form.tell("logs", object, || {
+            let object = json::LogsOutput {
+                cluster: kept.name.to_string(),
+                node: name.to_string(),
+                lines: lines.iter().map(ToString::to_string).collect(),
+            };
+            args.which.form.tell(&object, || {
                 for line in &lines {
                     if several { println!("{name}  {line}") } else { println!("{line}") }
                 }

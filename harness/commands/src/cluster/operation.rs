@@ -6,9 +6,10 @@ use clap::Args;
 use duress_core::history::{Completion, Op, Outcome};
 use duress_engine::{Failure, exit};
 use duress_operate::protocol::Wanted;
-use serde_json::json;
 
 use super::args::Which;
+
+use crate::json;
 
 // Who asks, and whom.
 #[derive(Debug, Args)]
@@ -32,7 +33,9 @@ impl Asked {
     /// Has an operation carried out, and tells what came of it. The exit code is 0 only if it happened.
     pub(super) fn ask(&self, op: Op) -> Result<ExitCode, Failure> {
         let completion = self.completion(op)?;
-        self.which.form.tell("ask", json!({ "completion": completion }), || println!("{}", told(&completion)))?;
+        self.which
+            .form
+            .tell(&json::OperationOutput { completion: completion.clone() }, || println!("{}", told(&completion)))?;
         Ok(match completion.outcome {
             Outcome::Ok => ExitCode::SUCCESS,
             Outcome::Fail => ExitCode::FAILURE,

@@ -5,18 +5,25 @@ use std::process::ExitCode;
 use duress_engine::{Failure, program};
 use duress_operate::registry;
 use duress_operate::registry::Kept;
-use serde_json::json;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
 use super::args::Form;
 
+use crate::json;
+
 pub(crate) fn ps(form: &Form) -> Result<ExitCode, Failure> {
     let all = Kept::all()?;
     let chosen = registry::chosen();
     let state = |kept: &Kept| if kept.is_up() { "up".to_owned() } else { kept.fate() };
-    let object = |kept: &Kept| json!({ "name": kept.name, "up": kept.is_up(), "state": state(kept), "scenario": kept.scenario, "run": kept.directory.to_string_lossy() });
-    form.tell("ps", json!({ "clusters": all.iter().map(object).collect::<Vec<_>>() }), || {
+    let object = |kept: &Kept| json::ClusterRow {
+        name: kept.name.to_string(),
+        up: kept.is_up(),
+        state: state(kept).to_string(),
+        scenario: kept.scenario.to_string(),
+        run: kept.directory.to_string_lossy().into_owned(),
+    };
+    form.tell(&json::PsOutput { clusters: all.iter().map(object).collect() }, || {
         if all.is_empty() {
             return println!("no cluster is kept; `{} up -d` starts one", program::name());
         }

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_engine::{Failure, RunDir};
 use duress_operate::registry::Kept;
-use serde_json::json;
 
 use crate::frontend::engine;
+use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecordArgs {
@@ -30,7 +30,7 @@ pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     };
     let scenario = duress_operate::recording::to_scenario(engine(), &directory)?;
     match args.json {
-        true => crate::console::json("record", Some(&scenario), json!({ "yaml": scenario.to_yaml() })),
+        true => crate::console::json(Some(&scenario), &json::RecordOutput { yaml: scenario.to_yaml().to_string() }),
         false => print!("{}", scenario.to_yaml()),
     }
     Ok(ExitCode::SUCCESS)

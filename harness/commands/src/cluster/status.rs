@@ -9,11 +9,12 @@ use duress_operate::protocol::{Standing, Wanted};
 use duress_operate::registry::Kept;
 use duress_operate::status::{HEADINGS, cells, rate};
 use duress_run::Look;
-use serde_json::json;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
 use super::args::{Form, Which};
+
+use crate::json;
 
 /// How often is looked for more.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -38,8 +39,8 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
     loop {
         let Standing { look, violated } = kept.want(&Wanted::Look)?;
         let rate = before.as_ref().map(|before| rate(before, &look));
-        let object = json!({ "cluster": kept.name, "look": look, "violated": violated });
-        args.form.tell("status", object, || {
+        let object = json::StatusOutput { cluster: kept.name.to_string(), look: look.clone(), violated };
+        args.form.tell(&object, || {
             if args.watch {
                 // Home, and what is below goes.
                 crate::console::write(b"\x1b[H\x1b[J");

@@ -10,10 +10,10 @@ use duress_operate::daemon::Keeper;
 use duress_operate::registry::Kept;
 use duress_operate::{daemon, registry};
 use duress_report::terminal;
-use serde_json::json;
 
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
+use crate::json;
 use crate::{backends, console, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -78,7 +78,7 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     let mut scenario = options::scenario(&args.asked, None)?;
     daemon::make_interactive(&mut scenario);
     let name = args.name.clone().map_or_else(|| registry::name(&scenario.name).map_err(Failure::Usage), Ok)?;
-    let told = json!({ "name": name });
+    let told = json::UpOutput { name: name.to_string() };
     if let Some(there) = Kept::named(&name)? {
         if there.is_up() && there.scenario != scenario.name {
             let message = format!("{name} is up already, of {}; choose another --name", there.scenario);
@@ -86,7 +86,7 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
         }
         if there.is_up() {
             if args.asked.json {
-                console::json("up", Some(&scenario), told)
+                console::json(Some(&scenario), &told)
             } else {
                 println!("{name} is up already")
             }
@@ -111,7 +111,7 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     }
     daemon::start(engine(), &directory, &name, &args.world)?;
     if args.asked.json {
-        console::json("up", Some(&scenario), told);
+        console::json(Some(&scenario), &told);
     } else {
         println!("{name} serves; `{} down` ends it", program::name());
     }

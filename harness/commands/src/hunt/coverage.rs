@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_hunt::statistics;
 use duress_report::terminal;
 use duress_sim::Situation;
-use serde_json::json;
 use tabled::builder::Builder;
 
 use crate::console;
+use crate::json;
 
 /// So many of what was never tested are named.
 const NAMED: usize = 5;
@@ -78,8 +78,13 @@ fn words(situation: &Situation) -> String {
 }
 
 /// The same for programs.
-pub(super) fn stored(counts: &BTreeMap<Situation, u64>) -> serde_json::Value {
-    let row = |(one, count): (&Situation, &u64)| json!({ "what": one.what, "whom": one.whom, "when": one.when, "count": count });
+pub(super) fn stored(counts: &BTreeMap<Situation, u64>) -> Vec<json::CoverageRow> {
+    let row = |(one, count): (&Situation, &u64)| json::CoverageRow {
+        what: one.what.to_string(),
+        whom: one.whom.to_string(),
+        when: one.when.to_string(),
+        count: *count,
+    };
     counts.iter().map(row).collect()
 }
 

@@ -6,11 +6,11 @@ use duress_engine::replay::{ReplayOptions, Search, Source};
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, exit, replay};
 use duress_hunt::{Repro, Step, trace};
-use serde_json::{Value, json};
 
 use super::ReplayArgs;
 use crate::console;
 use crate::frontend::engine;
+use crate::json;
 
 /// The most steps that the sequence chart of `--trace` shows.
 const MAX_CHARTED: usize = 2_000;
@@ -24,36 +24,37 @@ pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result
         show_trace(repro, &report.trace);
     }
     if args.json {
-        let result = json!({
-            "verdict": report.verdict,
-            "property": repro.property.name(),
-            "summary": report.summary,
-            "explanation": report.explanation,
-            "story": report.counterexample,
-            "times": args.times,
-            "same_run": report.same_run,
-            "why_another": report.difference,
-            "trace_hash": format!("{:016x}", report.trace_hash),
-            "written_by": repro.version,
-            "still_occurs": report.still_occurs,
-            "search": report.search.as_ref().map(search_json),
-        });
-        console::json("replay", Some(&repro.case.scenario), result);
+        let result = json::ReplayOutput {
+            verdict: Some(report.verdict),
+            property: repro.property.name().to_string(),
+            summary: report.summary.to_string(),
+            explanation: Some(report.explanation.clone()),
+            story: Some(report.counterexample.clone()),
+            times: Some(args.times),
+            same_run: Some(report.same_run),
+            why_another: Some(report.difference.as_ref().map(ToString::to_string)),
+            trace_hash: Some(format!("{:016x}", report.trace_hash)),
+            written_by: Some(repro.version.to_string()),
+            still_occurs: Some(report.still_occurs),
+            search: Some(report.search.as_ref().map(search_json)),
+            ..Default::default()
+        };
+        console::json(Some(&repro.case.scenario), &result);
     } else {
         println!("{report}");
     }
     Ok(exit::of(report.verdict))
 }
 
-fn search_json(search: &Search) -> Value {
-    json!({
-        "runs": search.nearby.runs,
-        "other": search.nearby.other,
-        "unknown": search.nearby.unknown,
-        "elapsed_s": search.elapsed.as_secs_f64(),
-        "seed": search.nearby.found.as_ref().map(|found| found.case.seed().0),
-        "repro": search.file.as_ref().map(|file| file.to_string_lossy()),
-    })
+fn search_json(search: &Search) -> json::SearchRow {
+    json::SearchRow {
+        runs: search.nearby.runs,
+        other: search.nearby.other,
+        unknown: search.nearby.unknown,
+        elapsed_s: search.elapsed.as_secs_f64(),
+        seed: search.nearby.found.as_ref().map(|found| found.case.seed().0),
+        repro: search.file.as_ref().map(|file| file.to_string_lossy()).map(String::from),
+    }
 }
 
 fn show_trace(repro: &Repro, steps: &[Step]) {

@@ -7,11 +7,11 @@ use duress_engine::{Failure, scenario};
 use duress_report::html::Page;
 use duress_validate::boundary::{Boundary, search};
 use duress_validate::{Came, Trials};
-use serde_json::json;
 
 use super::ValidateArgs;
 use super::output::{finish, trial_json, trial_text};
 use crate::frontend::engine;
+use crate::json;
 
 /// Every value is tried with the same seed.
 pub(super) fn boundary(
@@ -27,9 +27,17 @@ pub(super) fn boundary(
     };
     let Boundary { key, came, summary: words, safe, broken, tried, counterexample, scenario } =
         search(asked, &|set| args.variant(seed, set), trials, &show)?;
-    let steps: Vec<_> =
-        tried.iter().map(|(value, trial)| json!({ "value": value, "trial": trial_json(trial) })).collect();
-    let result = json!({ "key": key, "safe": safe, "broken": broken, "tried": steps });
+    let steps: Vec<_> = tried
+        .iter()
+        .map(|(value, trial)| json::BoundaryRow { value: value.to_string(), trial: trial_json(trial) })
+        .collect();
+    let result = json::ValidateDetails {
+        key: Some(key.to_string()),
+        safe: Some(safe.as_ref().map(ToString::to_string)),
+        broken: Some(broken.as_ref().map(ToString::to_string)),
+        tried: Some(steps),
+        ..Default::default()
+    };
     let counterexample = counterexample.map(|index| &tried[index]);
     if let Some((value, trial)) = counterexample.filter(|_| !args.asked.json) {
         println!("\n{key}={value}:\n{}", trial_text(trial));

@@ -9,13 +9,13 @@ use duress_report::html::{Listed, Page, escape};
 use duress_scenario::Scenario;
 use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
 use duress_validate::{Came, Trial, Trials};
-use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tabled::settings::Style;
 
 use super::ValidateArgs;
 use super::output::{finish, trial_json};
 use crate::frontend::engine;
+use crate::json;
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -76,8 +76,17 @@ pub(super) fn matrix(
         scenario: scenario.to_yaml(),
         ..Page::default()
     };
-    let cells: Vec<Value> = cells.iter().map(|cell| json_of(&axes, cell)).collect();
-    finish(args, scenario, &trials.directory, came, &words, page, &[], json!({ "cells": cells }))
+    let cells: Vec<_> = cells.iter().map(|cell| json_of(&axes, cell)).collect();
+    finish(
+        args,
+        scenario,
+        &trials.directory,
+        came,
+        &words,
+        page,
+        &[],
+        json::ValidateDetails { cells: Some(cells), ..Default::default() },
+    )
 }
 
 fn named(axes: &[Axis], cell: &Cell) -> String {
@@ -96,14 +105,15 @@ fn broken(trial: &Trial) -> String {
     text
 }
 
-fn json_of(axes: &[Axis], cell: &Cell) -> Value {
-    let settings: serde_json::Map<String, Value> =
-        axes.iter().zip(&cell.settings).map(|(axis, value)| (axis.name.clone(), value.clone().into())).collect();
-    let costs = cell.came.as_ref().ok().map(
-        |(_, costs)| json!({ "read_ms": costs.read_ms, "change_ms": costs.change_ms, "longest_outage_ms": costs.outage_ms }),
-    );
+fn json_of(axes: &[Axis], cell: &Cell) -> json::CellRow {
+    let settings = axes.iter().zip(&cell.settings).map(|(axis, value)| (axis.name.clone(), value.clone())).collect();
+    let costs = cell.came.as_ref().ok().map(|(_, costs)| json::CostRow {
+        read_ms: costs.read_ms,
+        change_ms: costs.change_ms,
+        longest_outage_ms: costs.outage_ms,
+    });
     let trial = cell.came.as_ref().ok().map(|(trial, _)| trial_json(trial));
-    json!({ "settings": settings, "came": cell.word(), "words": cell.words(), "costs": costs, "trial": trial })
+    json::CellRow { settings, came: cell.word().to_string(), words: cell.words().to_string(), costs, trial }
 }
 
 fn table(axes: &[Axis], cells: &[Cell]) -> String {

@@ -19,11 +19,11 @@ use duress_scenario::Scenario;
 use duress_validate::assessment::{Assessment, Progress, assess};
 use duress_validate::service_levels::Level;
 use duress_validate::{Came, Trial, Trials, service_levels};
-use serde_json::{Value, json};
 
 use self::output::{finish, level_json, level_text, trial_json, trial_text};
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
+use crate::json;
 use crate::{hunt, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -136,12 +136,13 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         &words,
         page,
         &tried,
-        json!({
-            "rules": rules.iter().map(as_json).collect::<Vec<_>>(),
-            "trials": tried.iter().map(trial_json).collect::<Vec<_>>(),
-            "levels": levels.iter().map(level_json).collect::<Vec<_>>(),
-            "proof": proof,
-        }),
+        json::ValidateDetails {
+            rules: Some(rules.iter().map(as_json).collect()),
+            trials: Some(tried.iter().map(trial_json).collect()),
+            levels: Some(levels.iter().map(level_json).collect()),
+            proof: Some(proof.as_ref().map(ToString::to_string)),
+            ..Default::default()
+        },
     )
 }
 
@@ -165,8 +166,8 @@ fn rules_in_words(rules: &[Rule]) -> String {
     if all.is_empty() { "By its settings alone nothing speaks against it.\n\n".into() } else { format!("{all}\n") }
 }
 
-fn as_json(rule: &Rule) -> Value {
-    json!({ "breaks": rule.breaks, "what": rule.what, "why": rule.why })
+fn as_json(rule: &Rule) -> json::RuleRow {
+    json::RuleRow { breaks: rule.breaks, what: rule.what.to_string(), why: rule.why.to_string(), ..Default::default() }
 }
 
 fn page<'a>(

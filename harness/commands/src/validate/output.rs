@@ -12,10 +12,10 @@ use duress_report::html::Page;
 use duress_scenario::Scenario;
 use duress_validate::service_levels::Measured;
 use duress_validate::{Came, Said, Trial};
-use serde_json::{Value, json};
 
 use super::ValidateArgs;
 use crate::frontend::engine;
+use crate::json;
 use crate::{console, reports};
 
 /// The end of every kind of validation: the page, the last words, and the files that were asked for.
@@ -28,18 +28,22 @@ pub(super) fn finish(
     words: &str,
     page: Page<'_>,
     tried: &[Trial],
-    mut result: Value,
+    details: json::ValidateDetails,
 ) -> Result<ExitCode, Failure> {
     if !args.reports.no_report {
         html::keep(engine(), &page, directory);
     }
     let report = directory.report().is_file().then(|| directory.report());
-    result["verdict"] = json!(came.verdict());
-    result["came"] = came.word().into();
-    result["summary"] = words.into();
-    result["report"] = json!(report.as_ref().map(|path| path.to_string_lossy()));
     if args.asked.json {
-        console::json("validate", Some(scenario), result);
+        let report = report.as_ref().map(|path| path.to_string_lossy().into_owned());
+        let output = json::ValidateOutput {
+            verdict: came.verdict(),
+            came: came.word().into(),
+            summary: words.into(),
+            report,
+            details,
+        };
+        console::json(Some(scenario), &output);
     } else {
         println!("{words}");
         if let Some(report) = &report {
@@ -86,17 +90,17 @@ pub(super) fn trial_text(trial: &Trial) -> String {
     text
 }
 
-pub(super) fn trial_json(trial: &Trial) -> Value {
+pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
     let promise = |Said { name, kept, words }: Said| {
-        let found = trial.kept.iter().find(|one| one.property.name() == name).map(Finding::results);
-        json!({ "name": name, "kept": kept, "words": words, "finding": found })
+        let found = trial.kept.iter().find(|one| one.property.name() == name).map(json::FindingRow::from);
+        json::PropertyRow { name: name.to_string(), kept, words: words.to_string(), finding: found }
     };
-    json!({
-        "name": trial.name,
-        "runs": trial.hunted.runs,
-        "came": trial.came().word(),
-        "promises": trial.promises().into_iter().map(promise).collect::<Vec<_>>(),
-    })
+    json::TrialRow {
+        name: trial.name.to_string(),
+        runs: trial.hunted.runs,
+        came: trial.came().word().to_string(),
+        promises: trial.promises().into_iter().map(promise).collect(),
+    }
 }
 
 pub(super) fn level_text(level: &Measured) -> String {
@@ -104,6 +108,6 @@ pub(super) fn level_text(level: &Measured) -> String {
     format!("  {sign:<8} {:<18} {}\n", level.level, level.words)
 }
 
-pub(super) fn level_json(level: &Measured) -> Value {
-    json!({ "level": level.level, "kept": level.kept, "words": level.words })
+pub(super) fn level_json(level: &Measured) -> json::LevelRow {
+    json::LevelRow { level: level.level.to_string(), kept: level.kept, words: level.words.to_string() }
 }

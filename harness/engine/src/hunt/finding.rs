@@ -10,7 +10,6 @@ use duress_core::history::Event;
 use duress_hunt::{Found, Options, Property, Repro, Shrunk, Size, counterexample, statistics};
 use duress_scenario::Scenario;
 use duress_sim::Chance;
-use serde_json::json;
 
 use crate::simulation::{simulator, write_history};
 use crate::{Engine, Failure, RunDir, files, program};
@@ -36,7 +35,7 @@ pub struct Finding {
     /// The history file. Only a finding that is not repeatable has one, because its repro cannot recreate the history.
     pub history_path: Option<PathBuf>,
     /// The target's options that differ from the scenario's.
-    options: Vec<String>,
+    pub options: Vec<String>,
 }
 
 /// Shrinks the earliest run that violated a property, for at most `time`, and stores it in `directory`.
@@ -192,43 +191,6 @@ impl Finding {
             report.core = violation.core.iter().filter_map(place).collect();
         }
         report
-    }
-
-    /// The finding as it appears in JSON output.
-    pub fn results(&self) -> serde_json::Value {
-        let Shrunk { violation, run, before, after, tried, complete, took, .. } = &self.shrunk;
-        let size = |size: &Size| {
-            json!({
-                "faults": size.faults,
-                "nodes": size.nodes,
-                "clients": size.clients,
-                "keys": size.keys,
-                "operations": size.operations,
-                "messages_left_to_chance": size.chance,
-            })
-        };
-        json!({
-            "property": self.property.name(),
-            "class": self.class(),
-            "summary": violation.summary,
-            "explanation": violation.explanation,
-            "story": self.story(),
-            "runs": self.count,
-            "seed": self.seed,
-            "faults": after.faults,
-            "nodes": after.nodes,
-            "operations": after.operations,
-            "options": self.options,
-            "before": size(before),
-            "after": size(after),
-            "tried": tried,
-            "shrunk_completely": complete,
-            "shrunk_in_s": took.as_secs_f64(),
-            "trace_hash": format!("{:016x}", run.trace_hash),
-            "repro": self.path.as_ref().map(|path| path.to_string_lossy()),
-            "repeatable": self.repeatable,
-            "history": self.history_path.as_ref().map(|path| path.to_string_lossy()),
-        })
     }
 }
 

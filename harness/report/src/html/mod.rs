@@ -246,8 +246,8 @@ mod tests {
             }
             let told = checked.text(true, crate::terminal::Options::default());
             assert!(told.contains("read → 7") && told.contains("|---|"), "{told}");
-            assert_eq!(checked.json(&[(); 0])["cores"][0][1]["completed_line"], 3);
-            assert_eq!(Checked { whole: None, ..*checked }.json(&[(); 0])["history"]["format"], "unknown");
+            assert_eq!(checked.timeline(&checked.results.reports[0]).rows[1].lines.1, Some(3));
+            assert_eq!(Checked { whole: None, ..*checked }.format_name(), "unknown");
         });
     }
 

@@ -57,7 +57,7 @@ fn scenarios_keep_their_keys_and_names() {
 fn the_output_schema_keeps_its_fields() {
     let schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
     for (place, fields) in entries(include_str!("../../releases/interface/json.txt"), ": ") {
-        let object = schema["$defs"].pointer(place).unwrap_or_else(|| panic!("the schema has lost {place}"));
+        let object = lookup(&schema, place).unwrap_or_else(|| panic!("the schema has lost {place}"));
         for field in fields {
             let name = field.trim_end_matches('?');
             assert!(object["properties"].get(name).is_some(), "{place} has lost `{name}`");
@@ -65,6 +65,15 @@ fn the_output_schema_keeps_its_fields() {
             assert!(required || field.ends_with('?'), "`{name}` of {place} has become optional");
         }
     }
+}
+
+/// Follows a JSON pointer below `$defs`, through references and nullable types.
+fn lookup<'a>(schema: &'a Value, pointer: &str) -> Option<&'a Value> {
+    pointer.replace("/anyOf/1", "").split('/').skip(1).try_fold(&schema["$defs"], |parent, key| {
+        let child = parent.get(key)?;
+        let child = child["anyOf"].get(0).unwrap_or(child);
+        child["$ref"].as_str().map_or(Some(child), |reference| schema.pointer(&reference[1..]))
+    })
 }
 
 #[test]

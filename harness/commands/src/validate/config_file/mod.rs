@@ -50,7 +50,7 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
                 .map_err(|error| Failure::Usage(render::printable(&error.to_string())))?;
             let outcome = Outcome::new(path, &analysis, selected);
             if args.asked.json {
-                console::json("validate", None, outcome.json());
+                console::json(None, &outcome.json());
             } else {
                 print!("{}", outcome.text());
             }

@@ -6,7 +6,8 @@ use duress_artifacts::ci::from_here;
 use duress_checker_api::{Class, Verdict};
 use duress_configs::{Analysis, Finding, Guarantee, Impact, Setting, Status};
 use duress_report::ci::{Promise, Told};
-use serde_json::{Value, json};
+
+use crate::json;
 
 /// The limit on the unexamined settings that the text lists. JSON has all of them.
 const MAX_LISTED_SETTINGS: usize = 200;
@@ -126,7 +127,7 @@ impl<'a> Outcome<'a> {
         lines.iter().map(|line| printable(line) + "\n").collect()
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(super) fn json(&self) -> json::ValidateOutput {
         let analysis = self.analysis;
         let rule = |finding: &Finding| {
             let (impact, guarantee) = match finding.impact {
@@ -135,42 +136,47 @@ impl<'a> Outcome<'a> {
                 Impact::Undetermined(guarantee) => ("undetermined", Some(guarantee.id())),
                 Impact::Warning => ("warning", None),
             };
-            json!({
-                "breaks": self.breaks_verdict(finding),
-                "what": finding.message,
-                "why": finding.advice,
-                "place": self.place(finding),
-                "impact": impact,
-                "guarantee": guarantee,
-                "setting": finding.setting,
-            })
+            json::RuleRow {
+                breaks: self.breaks_verdict(finding),
+                what: finding.message.to_string(),
+                why: finding.advice.to_string(),
+                place: Some(self.place(finding).to_string()),
+                impact: Some(impact.to_string()),
+                guarantee: Some(guarantee.as_ref().map(ToString::to_string)),
+                setting: Some(finding.setting.to_string()),
+            }
         };
-        let guarantee = |guarantee: Guarantee| {
-            json!({
-                "name": guarantee.id(),
-                "statement": guarantee.statement(),
-                "status": status_name(analysis.status(guarantee)),
-                "required": self.required.contains(&guarantee),
-            })
+        let guarantee = |guarantee: Guarantee| json::GuaranteeRow {
+            name: guarantee.id().to_string(),
+            statement: guarantee.statement().to_string(),
+            status: status_name(analysis.status(guarantee)).to_string(),
+            required: self.required.contains(&guarantee),
         };
-        let setting = |setting: &Setting| json!({ "setting": setting.name, "place": setting.location.to_string() });
-        json!({
-            "verdict": self.verdict,
-            "came": match self.verdict {
+        let setting = |setting: &Setting| json::SettingRow {
+            setting: setting.name.to_string(),
+            place: setting.location.to_string(),
+        };
+        json::ValidateOutput {
+            verdict: self.verdict,
+            came: match self.verdict {
                 Verdict::Valid => "safe",
                 Verdict::Unknown => "unknown",
                 Verdict::Invalid => "unsafe",
+            }
+            .to_string(),
+            summary: self.summary().to_string(),
+            report: None,
+            details: json::ValidateDetails {
+                product: Some(analysis.product.id().to_string()),
+                files: Some(analysis.files.iter().map(|file| file.to_string_lossy().into_owned()).collect()),
+                guarantees: Some(Guarantee::ALL.map(guarantee).into()),
+                rules: Some(analysis.findings.iter().map(rule).collect()),
+                omitted_rules: Some(analysis.omitted_findings),
+                examined: Some(analysis.settings.values().filter(|one| one.examined).map(setting).collect()),
+                unexamined: Some(self.unexamined().into_iter().map(setting).collect()),
+                ..Default::default()
             },
-            "summary": self.summary(),
-            "report": null,
-            "product": analysis.product.id(),
-            "files": analysis.files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>(),
-            "guarantees": Guarantee::ALL.map(guarantee),
-            "rules": analysis.findings.iter().map(rule).collect::<Vec<_>>(),
-            "omitted_rules": analysis.omitted_findings,
-            "examined": analysis.settings.values().filter(|one| one.examined).map(setting).collect::<Vec<_>>(),
-            "unexamined": self.unexamined().into_iter().map(setting).collect::<Vec<_>>(),
-        })
+        }
     }
 
     /// One report for startup and one for each required guarantee, so that each can point at its own line.

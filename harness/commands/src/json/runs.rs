@@ -1,0 +1,112 @@
+//! Outputs of commands that run or plan scenarios.
+
+use duress_checker_api::{Results, Verdict};
+use duress_isolation::checker::AnomalyRecord;
+use duress_suite::Done;
+use duress_suite::bisect::Tried;
+use serde::Serialize;
+
+/// The output of `run`, and of `check` on a run directory.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct RunOutput {
+    /// The run directory.
+    pub(crate) run: String,
+    pub(crate) results: Results,
+    /// The reason why a valid verdict is weak evidence.
+    pub(crate) caveat: Option<String>,
+    /// The counterexample, step by step.
+    pub(crate) story: Vec<String>,
+    /// The command that repeats the run.
+    pub(crate) again: String,
+    /// The HTML report.
+    pub(crate) report: Option<String>,
+    pub(crate) anomalies: Vec<AnomalyRecord>,
+}
+
+/// The output of `schedule`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ScheduleOutput {
+    pub(crate) scenario: String,
+    pub(crate) seed: u64,
+    pub(crate) time_ms: f64,
+    pub(crate) recovery_ms: f64,
+    /// The number of nodes that are healed before the others.
+    pub(crate) healed_first: Option<u16>,
+    pub(crate) faults: Vec<ScheduleRow>,
+}
+
+/// One scheduled fault.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ScheduleRow {
+    /// The fault's number.
+    pub(crate) fault: u64,
+    /// The trigger.
+    pub(crate) when: Option<String>,
+    /// The start time, without a trigger.
+    pub(crate) at_ms: Option<f64>,
+    /// The delay after the trigger.
+    pub(crate) after_ms: Option<f64>,
+    pub(crate) earliest_ms: Option<f64>,
+    pub(crate) lasts_ms: f64,
+    pub(crate) kind: String,
+    /// A description.
+    pub(crate) what: String,
+}
+
+/// The output of `conform`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ConformOutput {
+    /// The number of failed scripts.
+    pub(crate) failed: usize,
+    pub(crate) scripts: Vec<ScriptRow>,
+}
+
+/// The result of one conformance script.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ScriptRow {
+    pub(crate) script: String,
+    pub(crate) as_expected: bool,
+    /// The expectations that failed.
+    pub(crate) wrong: Vec<String>,
+    pub(crate) worlds: Vec<String>,
+    /// The run directories.
+    pub(crate) runs: Vec<String>,
+}
+
+/// The output of `suite`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SuiteOutput {
+    pub(crate) suite: String,
+    /// The suite's directory.
+    pub(crate) run: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) outcome: String,
+    pub(crate) entries: Vec<Done>,
+}
+
+/// The output of `suite --bisect`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct BisectOutput {
+    pub(crate) suite: String,
+    pub(crate) good: String,
+    pub(crate) bad: String,
+    /// Null if skipped commits leave it undetermined.
+    pub(crate) first_bad: Option<CommitRow>,
+    pub(crate) tried: Vec<Tried>,
+}
+
+/// A git commit.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct CommitRow {
+    pub(crate) commit: String,
+    pub(crate) subject: String,
+    pub(crate) date: String,
+}
