@@ -1,4 +1,4 @@
-//! One simulated run, with every decision spelled out that a hunt makes and shrinking unmakes.
+//! The complete input of one simulated run. Hunts draw cases, and the shrinker simplifies them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,25 +10,24 @@ use duress_sim::{Chance, Clocks, Course, Disk, Latency, Network, Numbering, SimP
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 use smol_str::SmolStr;
 
-/// A run in the simulated world. Equal cases give equal runs.
+/// The input of a simulated run. Equal cases produce equal runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
-    /// Target, workload, client hosts and limits, with a seed. Its faults are not used: the
-    /// schedule says what is done.
+    /// The target, workload, client hosts, limits and seed. `schedule` replaces the scenario's faults.
     pub scenario: Scenario,
-    /// What is done to the target. Fault numbers are the keys of their decisions.
+    /// The faults to inject. A fault's number is the key of its random decisions.
     pub schedule: Vec<Timed>,
     /// Which of the workload's operations are carried out.
     pub operations: Selection,
-    /// How messages travel.
+    /// The network model.
     pub network: Network,
-    /// Which messages' travel is left to chance.
+    /// The messages whose latency and loss are randomized.
     pub chance: Chance,
-    /// How messages get the numbers by which their travel is decided.
+    /// The numbering of messages. A message's number is the key of its random decisions.
     pub numbering: Numbering,
-    /// How disks behave.
+    /// The disk model.
     pub disk: Disk,
-    /// How clocks differ.
+    /// The bounds on clock offset and drift.
     pub clocks: Clocks,
     /// How long a node's process takes to start.
     pub startup: Latency,
@@ -39,7 +38,7 @@ pub struct Case {
 }
 
 impl Case {
-    /// The scenario as it stands, in a world of ordinary networks, disks and clocks.
+    /// The unmodified scenario, with the default network, disks and clocks.
     pub fn of(scenario: &Scenario) -> Case {
         let seed = Seed(scenario.seed.unwrap_or_default());
         let ordinary = SimPlan::new(1, 1, scenario.time, seed);
@@ -64,8 +63,7 @@ impl Case {
         Seed(self.scenario.seed.unwrap_or_default())
     }
 
-    /// What the simulator is to do. `call_timeout` is how long a client tries to carry out one
-    /// operation.
+    /// The simulator's plan. `call_timeout` is the client's timeout for one operation, including retries.
     pub fn plan(&self, call_timeout: Duration) -> SimPlan {
         let scenario = &self.scenario;
         let longest_fault = self.schedule.iter().map(|timed| timed.lasts).max().unwrap_or_default();
@@ -107,43 +105,42 @@ impl Case {
         starts.filter(|at| *at < self.scenario.time).max().unwrap_or_default()
     }
 
-    /// The scenario that a file holds: without faults, which the schedule says.
+    /// The scenario as a repro file stores it. The faults are stored separately, as the schedule.
     pub(crate) fn bare_scenario(&self) -> Scenario {
         Scenario { faults: Faults::None, ..self.scenario.clone() }
     }
 }
 
-/// Which operations of a workload are carried out: all, but for these. The rest keep their keys
-/// and values, so that leaving one out changes no other.
+/// A subset of a workload's operations, defined by exclusions. The remaining operations keep their keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
-    /// Of these slots, only the first so many.
+    /// The maximum number of operations, by slot.
     pub limits: BTreeMap<usize, u64>,
-    /// Not these, as (slot, number of the slot's operation from zero).
+    /// Skipped operations, as (slot, zero-based index within the slot).
     pub skipped: BTreeSet<(usize, u64)>,
-    /// Of those that are skipped, these take their time all the same: what the slot does afterwards stays where it was.
+    /// Skipped operations that still occupy their slot, so that later operations keep their start times.
     pub gaps: BTreeMap<(usize, u64), Gap>,
-    /// None on these keys.
+    /// Keys whose operations are all skipped.
     pub without: BTreeSet<SmolStr>,
 }
 
-/// What is left of an operation that is skipped.
+/// The idle period that replaces a skipped operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Its slot does nothing until then, since the main phase began.
+    /// The end of the period, measured from the start of the main phase.
     pub until: Duration,
-    /// Whether the generator goes on as if it had succeeded: who holds a lock keeps it without having used it.
+    /// Whether the generator continues as if the operation had succeeded, so that a lock holder keeps its lock.
     pub ok: bool,
 }
 
 /// An operation that was carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
-    /// Its slot, and its number there.
+    /// The slot, and the operation's index within it.
     pub which: (usize, u64),
-    /// What it was.
+    /// The operation's function.
     pub f: Function,
-    /// What it would leave.
+    /// The gap that would replace the operation if it were skipped.
     pub gap: Gap,
 }
 
@@ -158,25 +155,25 @@ impl Selection {
     }
 }
 
-/// A generator of which only some operations are carried out.
+/// A generator that is filtered by a [`Selection`].
 pub struct Selected<'a, G> {
     inner: G,
     selection: &'a Selection,
     /// For each slot, how many operations the inner generator has given.
     begun: Vec<u64>,
-    /// For each slot, the operation in whose gap it is.
+    /// For each slot, the skipped operation whose gap is in progress.
     idle: Vec<Option<(Op, Gap)>>,
-    /// What was carried out, if somebody wants to know.
+    /// An optional log of the executed operations.
     done: Option<&'a mut Vec<Done>>,
 }
 
 impl<'a, G: Generator> Selected<'a, G> {
-    /// The operations of `inner` for `slots` slots, but for those left out.
+    /// Filters `inner`, which has `slots` slots.
     pub fn new(inner: G, selection: &'a Selection, slots: usize) -> Selected<'a, G> {
         Selected { inner, selection, begun: vec![0; slots], idle: vec![None; slots], done: None }
     }
 
-    /// Notes each operation there.
+    /// Logs each executed operation to `executed`.
     pub fn noting(self, done: &'a mut Vec<Done>) -> Selected<'a, G> {
         Selected { done: Some(done), ..self }
     }
@@ -214,12 +211,12 @@ impl<G: Generator> Generator for Selected<'_, G> {
             let of_a_key = |key| self.selection.without.contains(key);
             if !self.selection.skipped.contains(&(who.index, number)) && !op.key_text().is_some_and(of_a_key) {
                 if let Some(done) = &mut self.done {
-                    // It may never end: the node may panic at it.
+                    // Log at invocation, because the operation never completes if a node panics.
                     done.push(Done { which: (who.index, number), f: op.f.clone(), gap: at_once });
                 }
                 return Next::Op(op);
             }
-            // Without a gap it is an operation that failed at once.
+            // Without a gap, a skipped operation fails immediately.
             let gap = self.selection.gaps.get(&(who.index, number)).copied();
             self.idle[who.index] = Some((op, gap.unwrap_or(at_once)));
         }

@@ -1,8 +1,7 @@
-//! A run as a story, point by point, for somebody who wants to know what went wrong.
+//! Renders a failing run as a numbered list of steps.
 //!
-//! A violation names the operations that show it. What they depend on is told: the faults, who led, what
-//! nodes stated, and every operation on the same keys up to the last of them. Operations on other keys
-//! and what came later are counted, not told.
+//! The list has the events that the violation depends on: faults, leader changes, facts that nodes reported, and the
+//! operations on the affected keys up to the last one involved. Operations on other keys are only counted.
 
 mod event_text;
 
@@ -16,20 +15,19 @@ use duress_core::history::{
 pub use event_text::noted;
 use event_text::{deed, links, name};
 
-/// No story has more points than this; what is in the middle of a longer one is left out.
+/// A longer counterexample has its middle omitted.
 const LONGEST: usize = 40;
 
-/// What happened in a run, each point with its time: who led, what was done to whom, what was asked and
-/// answered. `core` are the places of the invocations that show what is wrong with it
-/// ([`Violation::core`](crate::Violation::core)); without any, everything is told.
+/// Renders a run, one timestamped line per step. `core` holds the event indexes of the invocations that show the
+/// violation ([`Violation::core`](crate::Violation::core)). If it is empty, all operations are rendered.
 pub fn story(events: &[Event], core: &[usize]) -> Vec<String> {
     let mut points = points(events, &Matters::of(events, core));
     if points.len() > LONGEST {
-        // That a node moved to another term says little where much else is to be told.
+        // Term changes are the least informative steps.
         points.retain(|point| !point.minor);
     }
     let count = points.len();
-    // The end is where it goes wrong.
+    // Keep more of the end, where the violation occurs.
     let (head, tail) = (LONGEST / 4, LONGEST - LONGEST / 4);
     let mut told: Vec<String> = Vec::new();
     for (number, point) in points.into_iter().enumerate() {
@@ -43,11 +41,11 @@ pub fn story(events: &[Event], core: &[usize]) -> Vec<String> {
     told
 }
 
-/// What a violation depends on.
+/// The part of a history that a violation depends on.
 struct Matters {
-    /// Operations on these keys; `None`: on any.
+    /// The relevant keys, or `None` for all keys.
     keys: Option<BTreeSet<Value>>,
-    /// Up to this place among the events.
+    /// The index of the last relevant event.
     until: usize,
 }
 
@@ -57,7 +55,7 @@ impl Matters {
         let (mut keys, mut until) = (BTreeSet::new(), 0);
         for at in core {
             let Some(EventKind::Invoke(invocation)) = events.get(*at).map(|event| &event.kind) else { return all };
-            // An operation on everything depends on everything.
+            // An operation without a key may depend on any key.
             let Some(key) = &invocation.op.key else { return all };
             keys.insert(key.clone());
             let ends = |event: &Event| match &event.kind {
@@ -75,19 +73,19 @@ impl Matters {
     }
 }
 
-/// Something that is told.
+/// One step of the counterexample.
 struct Point {
     at: Time,
     text: String,
-    /// The operation that begins with it.
+    /// The process whose invocation this step shows.
     begins: Option<Process>,
-    /// It is left out of a long story.
+    /// Whether a long counterexample omits the step.
     minor: bool,
-    /// Who does the same with it, if others may join in.
+    /// Set if identical actions that follow may be merged into this step.
     together: Option<Together>,
 }
 
-/// Some that do the same, one after the other: `n1`, `n2`; and what each does, and several do.
+/// An action of several subjects, with its singular and plural wording.
 #[derive(PartialEq)]
 struct Together {
     who: Vec<String>,
@@ -105,29 +103,29 @@ impl Together {
     }
 }
 
-/// What is known while a story is told.
+/// The state of rendering.
 #[derive(Default)]
 struct Teller {
     points: Vec<Point>,
     leading: BTreeMap<Host, u64>,
     terms: BTreeMap<Host, u64>,
-    /// Operations under way, and from where they were asked.
+    /// Pending operations, with the text that names their client host.
     asked: BTreeMap<Process, String>,
-    /// Operations under way that are not told: probes, and those that don't matter.
+    /// Pending operations that are not rendered: probes and irrelevant operations.
     silent: BTreeSet<Process>,
-    /// Operations that don't matter, since something was told last.
+    /// The number of irrelevant operations since the last step.
     others: usize,
-    /// Faults in force, and the point that tells each one's beginning.
+    /// For each active fault, the index of the step that shows its injection.
     faults: BTreeMap<u64, usize>,
     /// The main phase has begun.
     began: bool,
-    /// Since when every node answers again, and whether that was told.
+    /// The start of the final phase, and whether it has been rendered.
     answers: Option<(Time, bool)>,
 }
 
 fn points(events: &[Event], matters: &Matters) -> Vec<Point> {
     let mut teller = Teller::default();
-    // What is healed because the main phase is over goes without saying.
+    // Heals at the end of the main phase are not listed individually.
     let over = events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Recovery }));
     let over = over.map(|event| event.time);
     let unchanged = unchanged(events);
@@ -142,7 +140,7 @@ fn points(events: &[Event], matters: &Matters) -> Vec<Point> {
             EventKind::Fault(_) if Some(at) == over => {}
             EventKind::Fault(fault) => teller.healed(at, fault),
             EventKind::Phase { phase: Phase::Main } => teller.began = true,
-            // Where only what matters is told, that matters only if something was left to heal.
+            // A filtered counterexample shows the recovery only if a fault was still active.
             EventKind::Phase { phase: Phase::Recovery } if matters.keys.is_none() || !teller.faults.is_empty() => {
                 teller.say(at, "Everything has been healed.".into());
             }
@@ -176,7 +174,7 @@ fn points(events: &[Event], matters: &Matters) -> Vec<Point> {
     teller.points
 }
 
-/// The places at which reads begin that are not over when it has gone wrong: nobody learns anything of them.
+/// The event indexes of reads that are still pending at the violation, and so cannot affect it.
 fn unanswered(events: &[Event], matters: &Matters) -> BTreeSet<usize> {
     let mut open = BTreeMap::new();
     if matters.keys.is_some() {
@@ -193,8 +191,7 @@ fn unanswered(events: &[Event], matters: &Matters) -> BTreeSet<usize> {
     open.into_values().collect()
 }
 
-/// The places of heals and faults that cancel each other out: what is healed and hit again at the same
-/// moment stays as it is.
+/// The event indexes of heals and injections that cancel out, because they affect the same links at the same time.
 fn unchanged(events: &[Event]) -> BTreeSet<usize> {
     let mut unchanged = BTreeSet::new();
     let fault = |place: usize| match &events[place].kind {
@@ -224,7 +221,7 @@ impl Teller {
         self.point(at, text, None, false);
     }
 
-    /// Somebody does something; who does the same right after it joins in.
+    /// Adds an action, merging it into the previous step if that shows the same action.
     fn joins(&mut self, at: Time, who: String, (one, many): (String, String), minor: bool) {
         let together = Together { who: vec![who], one, many };
         let same = |last: &&mut Point| {
@@ -253,7 +250,7 @@ impl Teller {
         self.points.push(Point { at, text, begins, minor, together: None });
     }
 
-    /// What a node stated of itself; its name is a verb with what it acts on: `takes-over-snapshot`.
+    /// Renders a fact that a node reported. A fact's name is a verb phrase, such as `takes-over-snapshot`.
     fn stated(&mut self, at: Time, fact: &Fact) {
         let value = match &fact.value {
             Value::Nil => String::new(),
@@ -278,7 +275,7 @@ impl Teller {
                 };
                 self.say(at, format!("{} is {role} in term {term}{also}.", report.node));
             }
-            // A report of the log's state alone says nothing of who leads.
+            // A report without a role only describes the log.
             (false, Some(_)) if report.role.is_some() => {
                 self.leading.remove(&report.node);
                 self.say(at, format!("{} leads no more.", report.node));
@@ -287,7 +284,7 @@ impl Teller {
                 let does = |verb| format!("{verb} for election in term {term}.");
                 self.joins(at, report.node.to_string(), (does("stands"), does("stand")), true);
             }
-            // It has moved on, and follows nobody yet. Before anything was asked that is no part of the story.
+            // The node is in a new term with no known leader. This is omitted during start-up.
             (false, None)
                 if self.began
                     && report.role.is_some()
@@ -317,7 +314,7 @@ impl Teller {
         self.say(at, text);
     }
 
-    /// How long a fault lasted is told where it began.
+    /// Appends the time of the heal to the step that shows the injection.
     fn healed(&mut self, at: Time, fault: &FaultEvent) {
         let Some(point) = self.faults.remove(&fault.fault).and_then(|begun| self.points.get_mut(begun)) else {
             return self.say(at, deed(fault, false));
@@ -334,7 +331,7 @@ impl Teller {
         let text = format!("{}{from} asks: {}.", name(invocation.process), invocation.op);
         self.asked.insert(invocation.process, from);
         if self.answers.is_some() {
-            // What was asked last is told with its answer.
+            // A final read is rendered together with its result.
             return;
         }
         self.point(at, text, Some(invocation.process), false);
@@ -358,7 +355,7 @@ impl Teller {
             self.answers = Some((since, true));
             self.say(since, ANSWERS.into());
         }
-        // Nothing has happened since it was asked: question and answer are one point.
+        // Merge the completion into its invocation if no step lies between them.
         if let Some(point) = self.points.last_mut().filter(|point| point.begins == Some(completion.process)) {
             let asked = point.text.trim_end_matches('.');
             point.text = match completion.outcome {
@@ -381,7 +378,7 @@ impl Teller {
     }
 }
 
-/// What is told when the last questions begin.
+/// The line that marks the start of the final reads.
 const ANSWERS: &str = "Every node answers again.";
 
 #[cfg(test)]
@@ -433,7 +430,7 @@ mod tests {
             asks(5, 2),
             cut(6, Stage::End, &[("n1", "n2")]),
             cut(6, Stage::Start, &[("n1", "n2"), ("n2", "n1")]),
-            // It stays cut.
+            // The link stays blocked.
             cut(7, Stage::End, &[("n1", "n2"), ("n2", "n1")]),
             cut(7, Stage::Start, &[("n1", "n2"), ("n2", "n1")]),
             told(7, 2),
@@ -478,7 +475,7 @@ mod tests {
         let told = story(&events, &[]);
         assert_eq!(told.len(), LONGEST + 1);
         assert!(told.iter().any(|line| line == "… 160 more …"), "{told:?}");
-        assert!(told[LONGEST].starts_with("200. "), "the end is told");
+        assert!(told[LONGEST].starts_with("200. "), "the last step is kept");
     }
 
     #[test]

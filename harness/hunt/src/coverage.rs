@@ -1,4 +1,4 @@
-//! What a hunt could have tested, so that what it did not test shows.
+//! Enumerates the situations that a hunt could cover, so that reports can show the gaps.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,14 @@ use duress_fault::Kind;
 use duress_scenario::{Faults, Scenario};
 use duress_sim::{Coverage, Situation};
 
-/// How often each situation came about, those included that could have come about and never did.
-/// Sorted.
+/// The count of each situation, including possible situations that never occurred.
 pub fn with_zeros(coverage: &Coverage, scenario: &Scenario, extras: &[Kind]) -> BTreeMap<Situation, u64> {
     let mut counts: BTreeMap<Situation, u64> = possible(scenario, extras).into_iter().map(|one| (one, 0)).collect();
     counts.extend(coverage.counts().iter().map(|(situation, count)| (*situation, *count)));
     counts
 }
 
-/// What goes on in a target: the words of the simulator.
+/// The cluster states that the target can be in, as the simulator names them.
 fn moments(facts: &Facts) -> &'static [&'static str] {
     const CALM: &[&str] = &["with operations under way", "at rest"];
     const LED: &[&str] =
@@ -35,7 +34,7 @@ fn moments(facts: &Facts) -> &'static [&'static str] {
     }
 }
 
-/// What could come about in a hunt of this scenario.
+/// The situations that a hunt of this scenario can reach.
 fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
     let facts = scenario.target.facts();
     let (roles, moments) = (facts.roles, moments(facts));

@@ -1,15 +1,13 @@
-//! Hunting: many simulated runs of a scenario, looking for one that breaks a promise; making it
-//! small; keeping it, so that it can be repeated exactly.
+//! Searches many simulated runs of a scenario for a violation, shrinks it, and stores it for exact replay.
 //!
-//! - [`Case`] is one run with every decision spelled out; [`draw`] draws one from a scenario and a
-//!   seed.
-//! - [`hunt()`] runs many of them on all cores and says what it [found](Hunted).
-//! - [`shrink()`] makes a case smaller while it violates the same [`Property`].
-//! - [`Repro`] is the file that a finding is kept in.
+//! - [`Case`] is the complete input of one run, and [`draw`] derives one from a scenario and a seed.
+//! - [`hunt()`] runs cases in parallel and returns a [summary](Hunted).
+//! - [`shrink()`] minimizes a case while it still violates the same [`Property`].
+//! - [`Repro`] is the file format of a finding.
 //! - [`search_nearby`] looks for a stored violation after the code has changed.
-//! - [`counterexample`] and [`trace`] tell what happens in a run.
+//! - [`counterexample`] and [`trace`] render a run.
 //!
-//! What runs a case is a [`Simulator`], which whoever knows the target provides.
+//! The caller provides the [`Simulator`], so this crate knows no target.
 
 mod case;
 pub mod counterexample;

@@ -1,7 +1,6 @@
-//! The file that a finding is kept in: everything that its run depends on but the code.
+//! The repro file, which holds every input of a run except the code.
 //!
-//! Such a file may come from anywhere. It is read strictly: nothing unknown, nothing out of
-//! bounds, no more of anything than a run can have.
+//! The file is untrusted. Unknown keys, out-of-range values and oversized lists are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
@@ -26,9 +25,9 @@ mod numbers;
 pub struct Repro {
     /// The version of Duress that wrote it, and the commit where that is known.
     pub version: String,
-    /// What is violated.
+    /// The violated property.
     pub property: Property,
-    /// How, in a sentence.
+    /// A one-sentence description of the violation.
     pub summary: String,
     /// The hash of everything that happens in the run.
     pub trace_hash: u64,
@@ -36,7 +35,7 @@ pub struct Repro {
     pub case: Case,
 }
 
-/// What is wrong with a repro file.
+/// An invalid repro file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{file}: {problem}")]
 pub struct ReproError {
@@ -46,7 +45,7 @@ pub struct ReproError {
 
 /// The version of the format.
 const FORMAT: u32 = 2;
-/// No repro file is longer, in bytes.
+/// The maximum file size, in bytes.
 const MAX_FILE: usize = 1 << 20;
 const MAX_FAULTS: usize = 1_000;
 const MAX_NAMES: usize = 1_000;
@@ -67,10 +66,10 @@ struct File {
     schedule: Vec<TimedRow>,
     operations: SelectionRow,
     network: NetworkRow,
-    /// Which messages are left to chance; all of them, if it isn't there.
+    /// The messages whose delivery is randomized. Default: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     chance: Option<Vec<ChanceRow>>,
-    /// The numbers that messages and syncs have by when they are sent; counted, if it isn't there.
+    /// The numbers of messages and syncs, by send time. Default: sequential numbers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     numbers: Option<Vec<NumbersRow>>,
     disk: DiskRow,
@@ -79,7 +78,7 @@ struct File {
     max_events: u64,
 }
 
-/// Messages of a link that are left to chance: from the first number to the second.
+/// The randomized messages of one link, as inclusive ranges of message numbers.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct ChanceRow {
@@ -96,10 +95,10 @@ struct TimedRow {
     lasts: Span,
     /// As in a scenario.
     fault: serde_yaml::Value,
-    /// What it waits for first.
+    /// The trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     when: Option<TriggerRow>,
-    /// What may be changed of it if it finds nobody to hit.
+    /// The adjustment that is allowed if the fault matches no host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     leeway: Option<LeewayRow>,
 }
@@ -130,7 +129,7 @@ enum TriggerRow {
 struct SelectionRow {
     limits: BTreeMap<usize, u64>,
     skipped: Vec<(usize, u64)>,
-    /// Those that take their time all the same: slot, number, until when, and whether as if they had succeeded.
+    /// Skipped operations that leave a gap: slot, index, end time, and whether they count as successful.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     gaps: Vec<(usize, u64, Span, bool)>,
     /// Keys that are left out.
@@ -237,10 +236,9 @@ impl Repro {
             },
             clocks: ClocksRow { offset: Span(case.clocks.offset), drift_ppm: case.clocks.drift_ppm },
             startup: write_latency(case.startup),
-            // Runs that weren't hunted may be longer than what is taken from others.
+            // A run outside a hunt may have a higher limit than the parser accepts.
             max_events: case.max_events.min(MAX_EVENTS),
         };
-        // Strings, numbers, lists and maps: nothing that YAML can't say.
         let body = serde_yaml::to_string(&file).expect("a repro can be written as YAML");
         format!(
             "# A simulated run of Duress {}. This repeats it exactly, and with --trace step by step:\n\
@@ -250,17 +248,16 @@ impl Repro {
         )
     }
 
-    /// Whether a repro file's text is another one than was written; `None` if it has no checksum. Comments
-    /// don't count.
+    /// Whether the file has changed since it was written, apart from comments. `None` if it has no checksum.
     pub fn is_edited(text: &str) -> Option<bool> {
         let written = text.lines().find_map(|line| line.strip_prefix(CHECKSUM))?;
         Some(u64::from_str_radix(written.trim(), 16).ok() != Some(checksum(text)))
     }
 
-    /// Reads a repro file; `file` is its name, for messages.
+    /// Parses a repro file. `file` is the name for error messages.
     ///
     /// # Errors
-    /// If it is none, or asks for what can't be.
+    /// If the file is malformed or describes an impossible run.
     pub fn parse(bytes: &[u8], file: &str, plugs: &Plugs<'_>) -> Result<Repro, ReproError> {
         let read = || {
             if bytes.len() > MAX_FILE {
@@ -286,7 +283,7 @@ fn checksum(text: &str) -> u64 {
     digest.finish()
 }
 
-/// Messages show a part of what they are about, which may be long.
+/// Truncates an error message, which may quote arbitrarily long input.
 fn clipped(message: &str) -> String {
     message.chars().take(500).collect()
 }
@@ -369,8 +366,8 @@ impl File {
     }
 }
 
-fn most(what: &str, count: usize, most: usize) -> Checked<()> {
-    if count <= most { Ok(()) } else { Err(format!("{what} has {count} entries, and {most} is the most")) }
+fn most(what: &str, count: usize, max: usize) -> Checked<()> {
+    if count <= max { Ok(()) } else { Err(format!("{what} has {count} entries, and {max} is the most")) }
 }
 
 fn share(what: &str, share: f64) -> Checked<f64> {
@@ -479,7 +476,7 @@ fn write_timed(timed: &Timed) -> TimedRow {
     }
 }
 
-/// Whether a case's faults would be read back from its file: they may speak of hosts that it has no more.
+/// Whether the case's faults would parse from a repro file. After shrinking, they may name hosts that no longer exist.
 pub(crate) fn has_possible_faults(case: &Case) -> bool {
     let hosts = case.scenario.host_names().into_iter().collect();
     case.schedule.iter().map(write_timed).all(|row| {
@@ -489,7 +486,7 @@ pub(crate) fn has_possible_faults(case: &Case) -> bool {
     })
 }
 
-/// What a row's names are checked against.
+/// The context for validating one schedule entry.
 struct Reader<'a> {
     hosts: &'a BTreeSet<Host>,
     scenario: &'a Scenario,
@@ -502,7 +499,7 @@ impl Reader<'_> {
         self.hosts.get(name).cloned().ok_or_else(unknown)
     }
 
-    /// A fault that waits for one that isn't there never begins, which does no harm.
+    /// A trigger may name a fault that does not exist. It then never fires.
     fn trigger(&self, row: &TriggerRow) -> Checked<Trigger> {
         let faults = |numbers: &[u64], turn| {
             most("the faults that a fault waits for", numbers.len(), MAX_FAULTS)?;

@@ -14,27 +14,27 @@ use smol_str::SmolStr;
 
 use crate::{Case, Divergence, Extras, Judgement, MakeSimulator, Property, Violation, determinism, judge, swarm};
 
-/// How to hunt.
+/// The options of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How many runs at most.
+    /// The maximum number of runs.
     pub runs: Option<u64>,
-    /// How long at most.
+    /// The wall-clock time limit.
     pub time: Option<Duration>,
-    /// On how many threads.
+    /// The number of threads.
     pub jobs: usize,
-    /// Go on after the first finding.
+    /// Whether to continue after the first finding.
     pub keep_going: bool,
-    /// The first run's seed; each run has the next one.
+    /// The seed of the first run. Later runs use consecutive seeds.
     pub base: u64,
-    /// Faults beside the scenario's own.
+    /// Fault kinds to inject in addition to the scenario's.
     pub extras: Extras,
 }
 
-/// What may be watched from another thread while a hunt goes on, and a way to end it.
+/// Live counters and a stop flag, shared with other threads.
 #[derive(Debug, Default)]
 pub struct Progress {
-    /// Runs that are over.
+    /// Completed runs.
     pub runs: AtomicU64,
     /// Events handled.
     pub events: AtomicU64,
@@ -51,38 +51,38 @@ pub struct Progress {
 /// All runs that violated the same property.
 #[derive(Clone, Debug)]
 pub struct Found {
-    /// In how many runs.
+    /// The number of runs.
     pub count: u64,
-    /// The earliest of these runs, and what was wrong with it.
+    /// The seed of the earliest run.
     pub seed: u64,
-    /// What was wrong with it.
+    /// The violation in that run.
     pub violation: Violation,
     /// The run itself. A nondeterministic target may never produce it again.
     pub run: SimRun,
 }
 
-/// What a hunt found.
+/// The aggregated results of a search.
 #[derive(Clone, Debug, Default)]
 pub struct Hunted {
     /// Runs carried out.
     pub runs: u64,
-    /// Runs that violated something.
+    /// Runs with a violation.
     pub failed: u64,
-    /// Runs of which it can't be told.
+    /// Runs with an unknown verdict.
     pub unknown: u64,
-    /// Why it can't be told, and how often.
+    /// The number of unknown verdicts, by reason.
     pub reasons: BTreeMap<String, u64>,
-    /// A run in which the simulator itself failed, and what it said: a fault of the harness.
+    /// The seed and panic message of a run in which the simulator itself failed.
     pub broken: Option<(u64, String)>,
     /// Set if two simulations of the first seed had different traces.
     pub nondeterminism: Option<Divergence>,
-    /// What was violated.
+    /// The violations, by property.
     pub findings: BTreeMap<Property, Found>,
-    /// The least seed of a run that says nothing.
+    /// The lowest seed with an unknown verdict.
     pub first_unknown: Option<u64>,
-    /// What was tested.
+    /// The situations that the runs covered.
     pub coverage: Coverage,
-    /// What nodes stated of themselves, and how often.
+    /// The number of times that nodes reported each fact.
     pub facts: BTreeMap<SmolStr, u64>,
     /// Operations by outcome: ok, fail, info.
     pub operations: [u64; 3],
@@ -92,47 +92,47 @@ pub struct Hunted {
     pub simulated: Duration,
     /// Real time that passed.
     pub elapsed: Duration,
-    /// Somebody ended it by [`Progress::stop`].
+    /// Whether [`Progress::stop`] ended the search.
     pub interrupted: bool,
-    /// How it got there, from the first runs on.
+    /// Samples of the progress over time.
     pub growth: Vec<Growth>,
 }
 
-/// How far a hunt was at some moment.
+/// The progress of a hunt at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Growth {
-    /// How long after its beginning.
+    /// The time since the start of the hunt.
     pub after: Duration,
     /// Runs carried out.
     pub runs: u64,
-    /// Runs that violated something.
+    /// Runs with a violation.
     pub failed: u64,
     /// Situations tested.
     pub situations: usize,
 }
 
-/// No more moments of a hunt are kept; of a longer one every second, or fourth, and so on.
+/// The maximum number of progress samples. Beyond it, every second sample is dropped.
 const MOMENTS: usize = 600;
 
 impl Hunted {
-    /// Runs of which is known that nothing was violated.
+    /// The number of valid runs.
     pub fn clean(&self) -> u64 {
         self.runs - self.failed - self.unknown
     }
 
-    /// Whatever was found is a broken promise: that a healed cluster serves again is one, too.
+    /// The overall verdict. Liveness violations make it invalid, as safety violations do.
     pub fn verdict(&self) -> Verdict {
         if !self.findings.is_empty() {
             Verdict::Invalid
         } else if self.clean() == 0 || self.interrupted {
-            // What the other runs would have shown is not known.
+            // No run was conclusive, or some requested runs did not happen.
             Verdict::Unknown
         } else {
             Verdict::Valid
         }
     }
 
-    /// With what another hunt of the same scenario has found.
+    /// Merges the results of another hunt of the same scenario.
     pub fn add(&mut self, mut other: Hunted) {
         for moment in &mut other.growth {
             moment.after += self.elapsed;
@@ -144,7 +144,7 @@ impl Hunted {
         self.unknown += other.unknown;
         self.first_unknown = self.first_unknown.into_iter().chain(other.first_unknown).min();
         for (reason, count) in other.reasons {
-            // Reasons carry numbers of their run; a handful is enough to see what is the matter.
+            // Reasons contain run-specific numbers, so keep only a sample.
             if self.reasons.len() < MAX_REASONS || self.reasons.contains_key(&reason) {
                 *self.reasons.entry(reason).or_default() += count;
             }
@@ -179,12 +179,12 @@ impl Hunted {
         self.interrupted |= other.interrupted;
     }
 
-    /// Notes how far it is.
+    /// Records a progress sample.
     fn grown(&mut self, after: Duration) {
         let (runs, failed, situations) = (self.runs, self.failed, self.coverage.counts().len());
         self.growth.push(Growth { after, runs, failed, situations });
         if self.growth.len() > MOMENTS {
-            // The latest stays: there is an odd number of them.
+            // The count is odd, so the latest sample survives.
             let mut stays = false;
             self.growth.retain(|_| {
                 stays = !stays;
@@ -237,12 +237,12 @@ impl Hunted {
     }
 }
 
-/// No more different reasons than this are kept.
+/// The maximum number of distinct reasons that are kept.
 const MAX_REASONS: usize = 20;
 /// Threads put their results together after this many runs.
 const BATCH: u64 = 32;
 
-/// How much the judging of one short run may cost. Searching its histories takes milliseconds.
+/// The budget for checking one run, which usually takes milliseconds.
 pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
 
 /// The case of a hunt's run with this seed.
@@ -250,11 +250,11 @@ pub fn case(scenario: &Scenario, options: &Options, seed: u64) -> Case {
     swarm::draw(scenario, &options.extras, Seed(seed))
 }
 
-/// Hunts. Seeds are taken in order, and every seed that was taken is finished: of several runs
-/// with a finding the earliest is always the same one, however many threads there are.
+/// Runs the search. Seeds are started in order and every started seed is finished, so the earliest finding does not
+/// depend on the number of threads.
 ///
 /// # Errors
-/// If the threads can't be started.
+/// If the threads cannot be started.
 pub fn hunt(
     scenario: &Scenario,
     options: &Options,
@@ -279,7 +279,7 @@ pub fn hunt(
         let mut simulator = make();
         let checkers = simulator.checkers(scenario);
         let mut part = Hunted::default();
-        // One run in any case: a hunt that is ended at once says something all the same.
+        // Complete at least one run, even if the hunt is stopped immediately.
         let mut begun = false;
         while !begun || !over() {
             begun = true;

@@ -1,17 +1,15 @@
-//! Making a case smaller while it violates the same property.
+//! Minimizes a case while it still violates the same property.
 //!
-//! Delta debugging over faults, operations and the messages that are left to chance, and simple
-//! steps over everything else, again and again until nothing helps any more or the time is over.
-//! Decisions are functions of keys, so what is left out leaves the rest as it was, as far as the
-//! run still is what it was. Messages keep their numbers by when they are sent ([`Numbering::Kept`]),
-//! so that leaving out an early operation doesn't change how long later messages take. Where that
-//! isn't enough, because with fewer nodes or without chance another election is won by somebody else, a
-//! few other seeds are tried; and what stays long is looked for again in small runs ([`restart`]), and
-//! shaken ([`perturb`]).
+//! Delta debugging removes faults, operations and message randomness, and simple passes reduce everything else. The
+//! passes repeat until a fixed point or the deadline. Random decisions are keyed, so removing one input does not
+//! reshuffle the others. Messages are numbered by send time ([`Numbering::Kept`]), so removing an early operation does
+//! not change the latency of later messages.
 //!
-//! Candidates are tried on several threads, a few at a time, and the first that will do in the
-//! order in which they were thought of is taken: given enough time, the result is the same
-//! whatever the number of threads.
+//! Some simplifications, such as removing a node, change the winner of an election. They are tried with several seeds.
+//! If the case stays large, the shrinker searches fresh small runs ([`restart`]) and perturbs the case ([`perturb`]).
+//!
+//! Candidates run in parallel batches, and the first failing one in generation order wins. Given enough time, the
+//! result does not depend on the number of threads.
 
 mod ddmin;
 mod dimensions;
@@ -36,24 +34,24 @@ use workers::Crew;
 
 pub use dimensions::concrete;
 
-/// A case that is as small as the time allowed.
+/// The result of shrinking.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The case.
     pub case: Case,
-    /// What is wrong with its run.
+    /// The violation in the shrunk run.
     pub violation: Violation,
-    /// Its run.
+    /// The shrunk run.
     pub run: SimRun,
-    /// How large the case was at first.
+    /// The size before shrinking.
     pub before: Size,
-    /// How large it is now.
+    /// The size after shrinking.
     pub after: Size,
     /// How many candidates were tried.
     pub tried: u64,
-    /// Whether it ended because nothing helped any more, and not because time was over.
+    /// Whether shrinking finished before its deadline.
     pub complete: bool,
-    /// How long it took.
+    /// The wall-clock time spent.
     pub took: Duration,
 }
 
@@ -70,18 +68,18 @@ pub struct Size {
     pub keys: u32,
     /// Operations of the main phase.
     pub operations: usize,
-    /// Messages whose travel is left to chance.
+    /// Messages whose delivery is randomized.
     pub chance: u64,
 }
 
 impl Size {
-    /// What reading a finding costs.
+    /// An estimate of the effort to read the finding. Lower is better.
     fn weight(&self) -> (bool, u64) {
         let parts = 4 * self.faults + self.operations + usize::from(self.nodes);
         (!self.is_short(), parts as u64 + self.chance.min(100) / 20)
     }
 
-    /// The size of a case, of which this is the run.
+    /// Measures a case, given its run.
     pub fn of(case: &Case, run: &SimRun) -> Size {
         let main = run.events.iter().skip_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
         let main = main.take_while(|event| !matches!(event.kind, EventKind::Phase { phase: Phase::Final }));
@@ -113,23 +111,23 @@ impl Size {
     }
 }
 
-/// Whether a network leaves nothing to chance.
+/// Whether the network has constant latency and no random loss, duplication or reordering.
 fn steady(network: &Network) -> bool {
     let Network { latency, spread: _, transport: _, loss, duplicate, reorder, reorder_by: _ } = network;
     latency.low == latency.high && [latency.spikes, *loss, *duplicate, *reorder].iter().all(|share| *share <= 0.0)
 }
 
-/// How many other seeds are tried for a case that is smaller in a way that changes everything.
+/// The number of other seeds to try for a simplification that changes the whole run.
 const SEEDS: u64 = 60;
-/// So often a finding that stays long is shaken and looked for again.
+/// The maximum number of perturb-and-restart rounds.
 const TURNS: usize = 100;
-/// So many candidates at most are tried together.
+/// The maximum number of candidates in a batch.
 const BATCH: usize = 64;
 /// The number of further simulations in which the shrunk case must violate the property.
 const CONFIRMATIONS: usize = 3;
 
-/// Makes a case, which was drawn from the scenario `hunted`, smaller for at most `time`, on so many
-/// threads. Returns `None` if the case does not violate the property, or the result does not do so reliably.
+/// Shrinks `case`, which was drawn from the scenario `source`, for at most `time` on `jobs` threads. Returns `None` if
+/// the case does not violate the property, or the result does not do so reliably.
 pub fn shrink(
     hunted: &Scenario,
     case: &Case,
@@ -156,10 +154,10 @@ pub fn shrink(
     shrinker.rough_pass();
     shrinker.operations();
     if shrinker.best.schedule.len() > perturb::FAULTS {
-        // Where many faults only happen to be needed, a small run is found sooner than this one is made small.
+        // With many incidental faults, finding a new small run is faster than shrinking this one.
         shrinker.look_again(case, restart::IN_VAIN, began + time / 4);
     }
-    // What is long gets all the time there is, by turns.
+    // Alternate the strategies until the case is short or the time is up.
     for _ in 0..TURNS {
         shrinker.shake(case);
         shrinker.all_passes();
@@ -191,13 +189,13 @@ struct Shrinker<'a> {
     crew: Crew<'a>,
     deadline: Instant,
     best: Case,
-    /// The target as it was to be hunted.
+    /// The scenario's target, before the hunt randomized its options.
     hunted: Target,
     /// The fingerprints of candidates that didn't violate the property.
     failed: BTreeSet<u64>,
-    /// A scenario, and whether a file can say it. Seeds don't matter for that.
+    /// Caches whether the last scenario, ignoring its seed, can be serialized.
     possible: (Scenario, bool),
-    /// How often it has looked again, and how many steps of shaking it has taken: none is like an earlier one.
+    /// Counters of restart rounds and perturbation steps. They seed the candidates, so that none repeats.
     rounds: u64,
     steps: u64,
 }
@@ -220,7 +218,7 @@ impl Shrinker<'_> {
         size
     }
 
-    /// Whether a candidate is worth trying: another case, which can be written down.
+    /// Whether the candidate is new and can be written to a repro file.
     fn worth_trying(&mut self, candidate: &Case) -> bool {
         if *candidate == self.best || self.failed.contains(&fingerprint(candidate)) {
             return false;
@@ -233,10 +231,10 @@ impl Shrinker<'_> {
         self.possible.1
     }
 
-    /// Takes the first of these candidates that violates the property; its place.
+    /// Adopts the first candidate that violates the property, and returns its index.
     fn take_first(&mut self, candidates: &mut dyn Iterator<Item = Case>) -> Option<usize> {
         let mut candidates = candidates.enumerate();
-        // More at a time the longer nothing is found: threads that wait for each other try less.
+        // Batches grow while nothing is found, which reduces the time that threads wait for each other.
         let mut size = self.crew.size();
         loop {
             let (mut places, mut batch) = (Vec::new(), Vec::new());
@@ -271,8 +269,8 @@ impl Shrinker<'_> {
         self.try_case(candidate)
     }
 
-    /// The same with this seed, or else with one of a few others. Also true if there is nothing to
-    /// change: another seed alone makes nothing smaller.
+    /// Like `attempt`, but also tries other seeds. Returns true if `change` has no effect, because a new seed alone is
+    /// no simplification.
     fn attempt_with_seeds(&mut self, change: impl Fn(&mut Case)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
@@ -289,7 +287,7 @@ impl Shrinker<'_> {
         .is_some()
     }
 
-    /// Leaves out of `all` what it can; `with` is the case that has only some of it.
+    /// Minimizes `all` by delta debugging. `with` builds the case for a subset.
     fn minimise<T: Clone>(&mut self, all: &[T], with: impl Fn(&[T]) -> Case) -> Vec<T> {
         minimise(all, |parts| self.take_first(&mut parts.map(|part| with(&part))))
     }

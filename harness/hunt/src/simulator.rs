@@ -8,19 +8,19 @@ use crate::{Case, Done, Step};
 
 /// Runs cases. Each thread has one of its own.
 pub trait Simulator: Send {
-    /// Carries out a run.
+    /// Simulates a case.
     fn simulate(&mut self, case: &Case) -> SimRun;
 
-    /// Carries out a run and shows what happens in it, as it happens.
+    /// Simulates a case, and calls `watch` with each step.
     fn traced(&mut self, case: &Case, watch: &mut dyn FnMut(Step)) -> SimRun;
 
-    /// Carries out a run and tells its operations, in the order in which they began.
+    /// Simulates a case, and returns its operations in invocation order.
     fn operations(&mut self, case: &Case) -> Vec<Done>;
 
-    /// Takes a run's memory back.
+    /// Reuses the memory of a finished run.
     fn recycle(&mut self, run: SimRun);
 
-    /// What runs of this scenario are judged by.
+    /// The checkers for runs of this scenario.
     fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Judge>>;
 }
 

@@ -1,14 +1,13 @@
-//! What a number of runs says about the rate of failures: exact binomial bounds.
+//! Exact binomial confidence bounds on the failure rate.
 //!
 //! C. J. Clopper and E. S. Pearson, "The use of confidence or fiducial limits illustrated in the
 //! case of the binomial", Biometrika 26 (1934). Without a failure the upper bound is the "rule of
 //! three": about 3 / runs.
 
-/// How sure the bounds are.
+/// The confidence level of each one-sided bound.
 const CONFIDENCE: f64 = 0.95;
 
-/// With 95 % confidence no more than this share of runs fails, if `failures` of `runs` did: the
-/// one-sided upper bound. Without runs nothing is known: 1.
+/// The one-sided 95 % upper bound on the failure rate. It is 1 if there are no runs.
 pub fn upper_bound(failures: u64, runs: u64) -> f64 {
     if failures >= runs {
         return 1.0;
@@ -17,7 +16,7 @@ pub fn upper_bound(failures: u64, runs: u64) -> f64 {
     bisect(|rate| at_most(failures, runs, rate) < 1.0 - CONFIDENCE)
 }
 
-/// With 95 % confidence at least this share of runs fails: the one-sided lower bound.
+/// The one-sided 95 % lower bound on the failure rate.
 pub fn lower_bound(failures: u64, runs: u64) -> f64 {
     if failures == 0 || runs == 0 {
         return 0.0;
@@ -26,7 +25,7 @@ pub fn lower_bound(failures: u64, runs: u64) -> f64 {
     bisect(|rate| at_most(failures - 1, runs, rate) < CONFIDENCE)
 }
 
-/// The least rate from which on `reached` holds.
+/// The lowest rate for which `reached` holds.
 fn bisect(reached: impl Fn(f64) -> bool) -> f64 {
     let (mut low, mut high) = (0.0, 1.0);
     // Enough to halve the interval down to the precision of a double.
@@ -45,7 +44,7 @@ fn at_most(failures: u64, runs: u64, rate: f64) -> f64 {
     if rate >= 1.0 {
         return if failures >= runs { 1.0 } else { 0.0 };
     }
-    // In logarithms: the single terms are far too small for a double.
+    // Work in log space, because the terms underflow a double.
     let odds = rate.ln() - (-rate).ln_1p();
     let mut term = runs as f64 * (-rate).ln_1p();
     let mut sum = term;
@@ -57,7 +56,7 @@ fn at_most(failures: u64, runs: u64, rate: f64) -> f64 {
     sum.exp().min(1.0)
 }
 
-/// The same in words: `20,000 runs clean: failure rate below 0.015 % at 95 % confidence`.
+/// The bounds as a sentence: `20,000 runs clean: failure rate below 0.015 % at 95 % confidence`.
 pub fn in_words(failures: u64, runs: u64) -> String {
     let counted = if runs == 1 { "run" } else { "runs" };
     if runs == 0 {
@@ -76,7 +75,7 @@ pub fn in_words(failures: u64, runs: u64) -> String {
     )
 }
 
-/// A share in per cent, to two significant digits of it or of what is missing to all.
+/// Formats a percentage, with two significant digits of its distance from 0 or 100.
 fn percent(share: f64) -> String {
     let percent = share * 100.0;
     if percent <= 0.0 || percent >= 100.0 {
@@ -120,7 +119,7 @@ mod tests {
 
     #[test]
     fn bounds_agree_with_direct_sums() {
-        // Calculated elsewhere by summing the binomial terms as they stand: 1 of 10, and 5 of 20.
+        // Reference values from direct summation of the binomial terms, for 1 of 10 and 5 of 20.
         assert!(close(upper_bound(1, 10), 0.394_163), "{}", upper_bound(1, 10));
         assert!(close(lower_bound(1, 10), 0.005_116), "{}", lower_bound(1, 10));
         assert!(close(upper_bound(5, 20), 0.455_582), "{}", upper_bound(5, 20));

@@ -1,15 +1,12 @@
-//! Drawing runs from a scenario, each different from the others.
+//! Derives diverse cases from a scenario.
 //!
-//! A hunt is a *swarm* (A. Groce et al., "Swarm testing", ISSTA 2012): every run leaves out some
-//! of what could be done and does the rest in its own measure, because a run that does everything
-//! at once seldom gets into the corners. Runs are short: about 60 to 300 operations.
+//! This is swarm testing (A. Groce et al., ISSTA 2012): each run omits some features and randomizes the intensity of
+//! the rest, because runs that enable everything rarely reach corner cases. A run has about 60 to 300 operations.
 //!
-//! The scenario bounds what is drawn. Options of its target that are what they usually are may be drawn
-//! from the bounds that the target declares ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), since what it
-//! promises holds for all of them; the others are taken as they are. There are at most as many
-//! clients, keys and client hosts; only its kinds of faults are used, plus, where it has crashes,
-//! what a real machine's crash brings with it (power loss, slow disks). Scripted faults are kept,
-//! all of them; their pace is drawn, except that a short script often keeps its own.
+//! The scenario bounds the cases. Target options that are at their defaults may be randomized within the declared range
+//! ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), for which the target's guarantees hold. The numbers of clients,
+//! keys and client hosts never exceed the scenario's. Only its fault kinds are used, plus the [`implied`] ones.
+//! Scripted faults are all kept, but usually compressed in time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,18 +21,17 @@ use duress_sim::{Crash, Latency, Transport};
 
 use crate::Case;
 
-/// Kinds of faults that a hunt uses beside the scenario's own.
+/// Fault kinds that a hunt injects in addition to the scenario's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
-    /// Which.
+    /// The kinds.
     pub kinds: Vec<Kind>,
-    /// Whether somebody asked for them. Then clocks go as wrong as clocks do; otherwise only as wrong as
-    /// the target says that it can stand.
+    /// Whether the user requested them. Otherwise clock faults stay within the target's assumptions.
     pub asked: bool,
 }
 
 impl Extras {
-    /// The kinds among them that make clocks go more wrong than the target says that it can stand.
+    /// The clock faults that may exceed the target's assumptions.
     pub fn wrong_clocks(&self) -> Vec<Kind> {
         self.kinds.iter().copied().filter(|kind| self.asked && is_of_clocks(*kind)).collect()
     }
@@ -45,10 +41,9 @@ fn is_of_clocks(kind: Kind) -> bool {
     matches!(kind, Kind::ClockJump | Kind::ClockRate | Kind::ClockStrobe | Kind::ClockFreeze | Kind::Suspend)
 }
 
-/// The kinds of faults that a hunt of this scenario uses beside the scenario's own unless told
-/// otherwise: no more than those imply. Clocks are left alone, because some settings promise nothing
-/// without them; but leases say how well they need them to run, and get that, unless the scenario's own
-/// faults use it up.
+/// The extra fault kinds that the scenario's faults imply, which are the default. Clock faults are excluded, because
+/// some configurations guarantee nothing under them. The exception is a target with leases: it gets its declared drift,
+/// unless the scenario already has clock faults.
 pub fn implied(scenario: &Scenario) -> Extras {
     let mut kinds = implied_by_faults(&scenario.faults);
     if scenario.faults != Faults::None && lease_drift(&scenario.target).is_some() && !skews_clocks(&scenario.faults) {
@@ -67,7 +62,7 @@ fn skews_clocks(faults: &Faults) -> bool {
 
 fn implied_by_faults(faults: &Faults) -> Vec<Kind> {
     match faults {
-        // Extra faults may come on top of others.
+        // Extra faults may overlap planned ones, so they must not take a node down.
         Faults::Planned(plan) if plan.keep_majority => vec![Kind::Slow],
         Faults::Planned(plan) if plan.kinds.contains(&Kind::Crash) => vec![Kind::PowerLoss, Kind::SlowDisk, Kind::Slow],
         Faults::Planned(plan) if !plan.kinds.is_empty() => vec![Kind::Slow],
@@ -75,8 +70,8 @@ fn implied_by_faults(faults: &Faults) -> Vec<Kind> {
     }
 }
 
-/// What a decision is about; the first word of its key.
-mod about {
+/// The first element of each decision's key.
+mod topic {
     pub(super) const SIZE: u64 = 1;
     pub(super) const PACE: u64 = 2;
     pub(super) const KINDS: u64 = 3;
@@ -94,21 +89,21 @@ mod about {
     pub(super) const AMBUSH: u64 = 15;
 }
 
-/// No hunted run is longer than this many events, 50 times what an ordinary one takes.
+/// The event limit of a run, about 50 times the typical number.
 const MAX_EVENTS: u64 = 2_000_000;
 /// Extra faults are numbered from here, so that they never share decisions with the others.
 const EXTRA_NUMBERS: u64 = 1_000;
 /// The number of the [`ambush`].
 const AMBUSH_NUMBER: u64 = 2_000;
 
-/// A script no longer than this is often kept at the pace it has: who writes in milliseconds may mean them.
+/// A script up to this length often keeps its timing, because millisecond offsets are probably deliberate.
 const SHORT: Duration = ms(4_000);
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// To the microsecond, which is what scenario files hold.
+/// Truncates to microseconds, the resolution of scenario files.
 fn round(duration: Duration) -> Duration {
     Duration::from_micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
@@ -122,7 +117,7 @@ impl Draw {
         self.seed.decide(&[about, what])
     }
 
-    /// From 1 to `most`: all of them half the time.
+    /// A value in `min..=max`, which is `max` at least half of the time.
     fn some(&self, about: u64, what: u64, least: u64, most: u64) -> u64 {
         if most <= least || self.decide(about, what).chance(0.5) {
             return most;
@@ -130,13 +125,13 @@ impl Draw {
         least + self.decide(about, what + 1_000).below(most - least + 1)
     }
 
-    /// A duration on a logarithmic scale: short ones are as likely as long ones.
+    /// A log-uniform duration.
     fn scale(&self, about: u64, what: u64, low: Duration, high: Duration) -> Duration {
         let ratio = high.as_secs_f64() / low.as_secs_f64().max(1e-9);
         round(low.mul_f64(self.decide(about, what).log_uniform(1.0, ratio)))
     }
 
-    /// Some of these, at least one if there is any; each is left out half the time.
+    /// Keeps each item with probability one half, and at least one item if there is any.
     fn subset<T: Clone>(&self, about: u64, of: &[T]) -> Vec<T> {
         let kept: Vec<T> = (0u64..)
             .zip(of)
@@ -150,19 +145,18 @@ impl Draw {
     }
 }
 
-/// How long the target waits before it takes a silent node for dead: faults much shorter than
-/// this are not noticed.
+/// The target's failure-detection timeout. Much shorter faults go unnoticed.
 fn notice(target: &Target) -> Duration {
     target.facts().notice
 }
 
-/// By how many parts per million the rates of two clocks may differ for the target's leases.
+/// The clock drift that the target's leases tolerate, in parts per million.
 fn lease_drift(target: &Target) -> Option<u32> {
     target.facts().clock_drift_ppm
 }
 
-/// Clocks run at a rate that is wrong by at most this many parts per million: what the target says
-/// that it can stand, or 5 %; if somebody asked for wrong rates, half.
+/// The maximum rate error in parts per million: the target's declared drift, or 5 % if it declares none. Requested
+/// clock faults raise a declared drift to 50 %.
 fn wrong_rate(target: &Target, asked: bool) -> u32 {
     const HALF: u32 = 500_000;
     match lease_drift(target) {
@@ -171,44 +165,43 @@ fn wrong_rate(target: &Target, asked: bool) -> u32 {
     }
 }
 
-/// Where every message or sync takes longer than this, elections or calls may fail for ever, and only
-/// the timeouts that the scenario chose are to blame.
+/// The highest baseline latency of a message or sync. Above it, elections or requests could time out forever through no
+/// bug of the target.
 fn bearable(target: &Target) -> Duration {
     (notice(target) / 4).min(target.attempt_timeout() / 8)
 }
 
-/// The run that `seed` draws from a scenario, with these extra kinds of faults.
+/// Derives the case for `seed`.
 pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
     let draw = Draw { seed: seed.derive("swarm") };
     let mut case = Case::of(&Scenario { seed: Some(seed.0), ..scenario.clone() });
     case.max_events = MAX_EVENTS;
     case.scenario.target = target(&scenario.target, &draw);
     let own_pace = scenario.workload.has_own_pace();
-    case.scenario.clients = draw.some(about::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
+    case.scenario.clients = draw.some(topic::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
     let hosts = scripted_clients(&scenario.faults).max(1);
     case.scenario.clients = case.scenario.clients.max(hosts.min(scenario.clients));
     let pace = match &scenario.faults {
         Faults::Scripted(_) => {
-            // What a workload of its own pace waits for, as leases, doesn't change with the pace, so it
-            // keeps the pace it was given. Who relies on time was given faults that it stands, and
-            // those may not run into each other.
-            let kept = scenario.time <= SHORT && draw.decide(about::PACE, 1).chance(0.5);
+            // Self-paced workloads wait for fixed periods such as leases, so their scripts are not compressed. Neither
+            // are those of synchronous protocols, where overlapping faults would break the assumptions.
+            let kept = scenario.time <= SHORT && draw.decide(topic::PACE, 1).chance(0.5);
             let pace = if own_pace || scenario.target.facts().synchronous || kept {
                 1.0
             } else {
-                1.0 / (2.0 + 6.0 * draw.decide(about::PACE, 0).unit())
+                1.0 / (2.0 + 6.0 * draw.decide(topic::PACE, 0).unit())
             };
             pace.max(1.0 / scenario.time.as_secs_f64()).min(1.0)
         }
-        // A second or more, as the scenario allows.
+        // One to four seconds, within the scenario's duration.
         _ => {
-            (1.0 + 3.0 * draw.decide(about::PACE, 0).unit()).min(scenario.time.as_secs_f64())
+            (1.0 + 3.0 * draw.decide(topic::PACE, 0).unit()).min(scenario.time.as_secs_f64())
                 / scenario.time.as_secs_f64()
         }
     };
     let pace = if own_pace && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
     case.scenario.time = round(scenario.time.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.time);
-    let operations = 60 + draw.decide(about::SIZE, 2).below(241);
+    let operations = 60 + draw.decide(topic::SIZE, 2).below(241);
     size_workload(&mut case.scenario, &draw, operations);
     case.schedule = match &scenario.faults {
         Faults::None => Vec::new(),
@@ -216,7 +209,7 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
         Faults::Planned(plan) => planned(plan, &case.scenario, &draw),
     };
     if case.scenario.limits.heal.is_none() && case.scenario.target.quorum().is_some() {
-        let quorum = draw.decide(about::HEAL, 0).chance(0.5);
+        let quorum = draw.decide(topic::HEAL, 0).chance(0.5);
         case.scenario.limits.heal = Some(if quorum { Heal::Quorum } else { Heal::All });
     }
     let mut more = extra(extras, &case.scenario, &draw);
@@ -224,27 +217,27 @@ pub fn draw(scenario: &Scenario, extras: &Extras, seed: Seed) -> Case {
     case.schedule.extend(more);
     case.schedule.sort_by_key(|timed| (timed.at, timed.number));
     network(&mut case, &draw);
-    if extras.kinds.contains(&Kind::PowerLoss) && draw.decide(about::DISK, 0).chance(0.5) {
+    if extras.kinds.contains(&Kind::PowerLoss) && draw.decide(topic::DISK, 0).chance(0.5) {
         case.disk.crash =
-            draw.decide(about::DISK, 3).pick(&[Crash::Either, Crash::Power]).copied().unwrap_or(Crash::Either);
+            draw.decide(topic::DISK, 3).pick(&[Crash::Either, Crash::Power]).copied().unwrap_or(Crash::Either);
     }
-    if draw.decide(about::DISK, 1).chance(0.3) {
-        let slowest = draw.scale(about::DISK, 2, ms(2), ms(40)).min(bearable(&case.scenario.target));
+    if draw.decide(topic::DISK, 1).chance(0.3) {
+        let slowest = draw.scale(topic::DISK, 2, ms(2), ms(40)).min(bearable(&case.scenario.target));
         case.disk.sync = Latency::between(ms(1).min(slowest), slowest);
     }
     case
 }
 
-/// The target as it is half the time; else with some of the options that may be drawn.
+/// Randomizes some of the target's eligible options, in half of the cases.
 fn target(target: &Target, draw: &Draw) -> Target {
-    if draw.decide(about::TARGET, 0).chance(0.5) {
+    if draw.decide(topic::TARGET, 0).chance(0.5) {
         return target.clone();
     }
     let mut number = 0;
     target.draw(|_, (from, to)| {
         number += 1;
-        let value = || draw.decide(about::TARGET, 1_000 + number).log_uniform(from.max(1) as f64, to as f64);
-        draw.decide(about::TARGET, number).chance(0.5).then(|| (value().round() as u64).clamp(from, to))
+        let value = || draw.decide(topic::TARGET, 1_000 + number).log_uniform(from.max(1) as f64, to as f64);
+        draw.decide(topic::TARGET, number).chance(0.5).then(|| (value().round() as u64).clamp(from, to))
     })
 }
 
@@ -274,14 +267,14 @@ fn scripted_clients(faults: &Faults) -> u16 {
 fn size_workload(scenario: &mut Scenario, draw: &Draw, operations: u64) {
     let time = scenario.time.as_secs_f64();
     let clients = u64::from(scenario.clients);
-    let some = |what, most: u64| draw.some(about::SIZE, what, 2.min(most), most);
+    let some = |what, most: u64| draw.some(topic::SIZE, what, 2.min(most), most);
     // Fewer processes than client hosts would leave hosts without any.
     let processes = |most: u16| (some(10, u64::from(most).min(16)).max(clients).min(u64::from(most))) as u16;
     let rate = (operations as f64 / time).ceil();
     let workload = &mut scenario.workload;
     workload.set_concurrency(processes(workload.concurrency()));
     for (at, (name, count)) in (0u64..).zip(workload.few()) {
-        workload.set_within(name, draw.some(about::SIZE, 12 + 10_000 * at, 1, count.min(4)));
+        workload.set_within(name, draw.some(topic::SIZE, 12 + 10_000 * at, 1, count.min(4)));
     }
     if workload.has_own_pace() {
         workload.limit_ops(operations * 2);
@@ -291,17 +284,17 @@ fn size_workload(scenario: &mut Scenario, draw: &Draw, operations: u64) {
     }
 }
 
-/// The scripted faults at another pace. None is made so short that it can't be noticed.
+/// Compresses scripted faults in time, keeping each long enough to be detected.
 fn script(faults: &[Timed], (pace, operations): (f64, u64), scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
-    let noticed = notice(&scenario.target).mul_f64(1.0 + 3.0 * draw.decide(about::SCRIPT, 0).unit());
+    let noticed = notice(&scenario.target).mul_f64(1.0 + 3.0 * draw.decide(topic::SCRIPT, 0).unit());
     let timed = faults.iter().map(|fault| {
         let mut timed = fault.clone();
         match &mut timed.when {
-            // How long after something the target does has nothing to do with the pace of the run.
+            // The delay after a role change is independent of the run's pace.
             Some(Trigger::Becomes { .. }) => {}
             // A hunted run is shorter than the scenario's.
             Some(Trigger::Operations(count)) => {
-                let share = draw.decide(about::SCRIPT, fault.number);
+                let share = draw.decide(topic::SCRIPT, fault.number);
                 *count = (*count).min(1 + share.below(operations * 3 / 4));
             }
             _ => timed.at = round(fault.at.mul_f64(pace)),
@@ -314,21 +307,21 @@ fn script(faults: &[Timed], (pace, operations): (f64, u64), scenario: &Scenario,
 
 fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
     let notice = notice(&scenario.target);
-    let kinds = draw.subset(about::KINDS, &plan.kinds);
-    let interval = draw.scale(about::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
+    let kinds = draw.subset(topic::KINDS, &plan.kinds);
+    let interval = draw.scale(topic::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
     // From too short to be noticed to long enough for a change of leaders and more.
-    let duration = draw.scale(about::FAULTS, 1, ms(20), notice * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
-    let split = plan.clients == Sides::Split || draw.decide(about::FAULTS, 2).chance(0.25);
+    let duration = draw.scale(topic::FAULTS, 1, ms(20), notice * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
+    let split = plan.clients == Sides::Split || draw.decide(topic::FAULTS, 2).chance(0.25);
     let drawn = Plan {
         interval,
         duration,
         overlap: plan.overlap,
         keep_majority: plan.keep_majority,
-        grudges: draw.subset(about::GRUDGES, &plan.grudges),
+        grudges: draw.subset(topic::GRUDGES, &plan.grudges),
         clients: if split { Sides::Split } else { Sides::Stay },
-        crash: draw.subset(about::CRASHES, &plan.crash),
-        pause: draw.subset(about::PAUSES, &plan.pause),
-        who: draw.subset(about::WHO, &plan.who),
+        crash: draw.subset(topic::CRASHES, &plan.crash),
+        pause: draw.subset(topic::PAUSES, &plan.pause),
+        who: draw.subset(topic::WHO, &plan.who),
         measures: measures(plan, draw),
         kinds,
     };
@@ -336,7 +329,7 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
     schedule
         .faults()
         .iter()
-        // A hunted run is none the worse for a fault that finds nobody.
+        // A hunt has many runs, so a fault that matches no host need not be rescheduled.
         .map(|timed| Timed {
             at: round(timed.at),
             lasts: round(timed.lasts).max(ms(1)),
@@ -346,13 +339,13 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
         .collect()
 }
 
-/// What the faults of a plan do: what it says, but delays of any size up to that.
+/// The plan's fault parameters, with each delay randomized up to its configured value.
 fn measures(plan: &Plan, draw: &Draw) -> BTreeMap<Kind, Vec<Effect>> {
     let mut measures = plan.measures.clone();
     if plan.kinds.contains(&Kind::Delay) {
         for effect in measures.entry(Kind::Delay).or_insert_with(|| Kind::Delay.typical()) {
             if let Effect::Links(LinkHarm::Delay { by, jitter, .. }) = effect {
-                *by = draw.scale(about::FAULTS, 3, ms(5), (*by).max(ms(10)));
+                *by = draw.scale(topic::FAULTS, 3, ms(5), (*by).max(ms(10)));
                 *jitter = (*jitter).min(*by);
             }
         }
@@ -361,30 +354,30 @@ fn measures(plan: &Plan, draw: &Draw) -> BTreeMap<Kind, Vec<Effect>> {
 }
 
 fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
-    if extras.kinds.is_empty() || draw.decide(about::EXTRAS, 0).chance(0.4) {
+    if extras.kinds.is_empty() || draw.decide(topic::EXTRAS, 0).chance(0.4) {
         return Vec::new();
     }
-    let kinds = draw.subset(about::EXTRAS, &extras.kinds);
-    let count = 1 + draw.decide(about::EXTRAS, 2_000).below(4);
+    let kinds = draw.subset(topic::EXTRAS, &extras.kinds);
+    let count = 1 + draw.decide(topic::EXTRAS, 2_000).below(4);
     let nodes = usize::from(scenario.target.nodes());
     let faults = (0..count).filter_map(|number| {
-        let decide = |what: u64| draw.decide(about::EXTRAS, 3_000 + number * 10 + what);
+        let decide = |what: u64| draw.decide(topic::EXTRAS, 3_000 + number * 10 + what);
         let who = [Selector::One, Selector::Minority, Selector::Majority, Selector::All];
-        // Of fewer than three nodes no minority can be hit, but one can.
+        // A cluster of fewer than three nodes has no minority, so select one node.
         let who =
             decide(0).pick(&who).map(|who| if nodes < who.least_nodes() { Selector::One } else { who.clone() })?;
-        let by = draw.scale(about::EXTRAS, 3_000 + number * 10 + 1, ms(1), ms(50));
+        let by = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), ms(50));
         let kind = *decide(2).pick(&kinds)?;
         let effect = match kind {
             Kind::SlowDisk => {
-                // Up to where whoever waits for the disk has been given up by the others.
+                // Up to the point where the other nodes suspect the slow one.
                 let slowest = notice(&scenario.target).max(ms(50));
-                let by = draw.scale(about::EXTRAS, 3_000 + number * 10 + 1, ms(1), slowest);
+                let by = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 1, ms(1), slowest);
                 Effect::Hosts(HostHarm::Disk(DiskHarm::Slow(by)))
             }
             Kind::ClockJump => {
                 let by = Nanos::try_from((by * 60).as_nanos()).unwrap_or(Nanos::MAX);
-                // Monotonic clocks leap ahead where a machine has slept, and never back.
+                // Monotonic clocks can jump forward after a suspend, but never backward.
                 let monotonic = extras.asked && decide(8).chance(0.5);
                 let clocks = if monotonic { Clocks::Monotonic } else { Clocks::Wall };
                 let by = if !monotonic && decide(3).chance(0.5) { -by } else { by };
@@ -404,15 +397,15 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
                 Fault::links(decide(7).pick(&fit.grudges)?.clone(), harm)
             }
         };
-        let lasts = draw.scale(about::EXTRAS, 3_000 + number * 10 + 5, ms(10), notice(&scenario.target) * 3);
-        // A clock that is wrong stays wrong.
+        let lasts = draw.scale(topic::EXTRAS, 3_000 + number * 10 + 5, ms(10), notice(&scenario.target) * 3);
+        // A rate error lasts for the whole run.
         let lasts = if kind == Kind::ClockRate { scenario.time } else { lasts };
         let latest = scenario.time.saturating_sub(lasts);
         let at = round(decide(6).between(Duration::ZERO, latest));
         Some(Timed::new(EXTRA_NUMBERS + number, at, lasts, fault))
     });
     let mut faults: Vec<Timed> = faults.collect();
-    // Two wrong rates may differ by more than each is wrong by.
+    // Keep one rate fault, because two could add up to more than the permitted drift.
     let mut rates = 0;
     faults.retain(|timed| {
         let rate = timed.fault.kind() == Kind::ClockRate;
@@ -422,21 +415,21 @@ fn extra(extras: &Extras, scenario: &Scenario, draw: &Draw) -> Vec<Timed> {
     faults
 }
 
-/// A lease is only put to the test while its holder is cut off, and a clock that goes wrong at any odd time seldom
-/// does so then. If wrong clocks were asked for, in half of the runs one comes right after the longest partition has
-/// begun: the leader's falls behind, or the others' leap ahead.
+/// A clock fault that is timed to attack a lease. Leases only matter while the holder is partitioned, which a random
+/// clock fault rarely hits. If clock faults were requested, half of the runs get one just after the longest partition
+/// starts: the leader's clock falls behind, or the others jump ahead.
 fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
-    let (target, decide) = (&case.scenario.target, |what| draw.decide(about::AMBUSH, what));
+    let (target, decide) = (&case.scenario.target, |what| draw.decide(topic::AMBUSH, what));
     if lease_drift(target).is_none() || !target.leads() || decide(0).chance(0.5) {
         return None;
     }
     let clock = |clocks, change| HostHarm::Clock { clocks, change };
     let (who, harm) = match decide(2).pick(&extras.wrong_clocks())? {
         Kind::ClockJump => {
-            let by = draw.scale(about::AMBUSH, 1, notice(target), notice(target) * 8);
+            let by = draw.scale(topic::AMBUSH, 1, notice(target), notice(target) * 8);
             (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(Nanos::try_from(by.as_nanos()).ok()?)))
         }
-        // At half its speed the lease is still over before the others have elected somebody.
+        // At half speed, the lease would still expire before a new leader is elected.
         Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-900_000))),
         Kind::ClockFreeze => (Selector::Primary, clock(Clocks::All, ClockChange::Freeze)),
         Kind::Suspend => (Selector::Primary, HostHarm::Suspend),
@@ -445,12 +438,12 @@ fn ambush(extras: &Extras, case: &Case, draw: &Draw) -> Option<Timed> {
     let is_cut = |timed: &&Timed| timed.when.is_none() && timed.fault.kind() == Kind::Partition;
     let cut = case.schedule.iter().filter(is_cut).max_by_key(|cut| cut.lasts)?;
     let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(notice(target)) / 8));
-    // Who is suspended has to wake up while still cut off.
+    // The suspended node must resume while it is still partitioned.
     let lasts = if harm == HostHarm::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
     Some(Timed::new(AMBUSH_NUMBER, at, lasts, Fault::Hosts { who, harm }))
 }
 
-/// A clock's rate, wrong by as much as may be half the time.
+/// A rate error of up to `max` parts per million, at one of the extremes half of the time.
 fn rate(decision: Decision, most: u32) -> i32 {
     let most = i64::from(most);
     let ppm = decision.below(4 * most as u64 + 1) as i64 - 2 * most;
@@ -458,21 +451,21 @@ fn rate(decision: Decision, most: u32) -> i32 {
 }
 
 fn network(case: &mut Case, draw: &Draw) {
-    let decide = |what| draw.decide(about::NETWORK, what);
+    let decide = |what| draw.decide(topic::NETWORK, what);
     if decide(4).chance(0.3) {
         case.network.spread = 1.0 + (decide(5).unit() * 40.0).floor() / 10.0;
     }
     let slowest = round(bearable(&case.scenario.target).div_f64(case.network.spread.max(1.0)));
-    let fast = draw.scale(about::NETWORK, 0, Duration::from_micros(100), ms(4)).min(slowest);
-    let slow = draw.scale(about::NETWORK, 1, fast.max(ms(1)), ms(12)).min(slowest);
+    let fast = draw.scale(topic::NETWORK, 0, Duration::from_micros(100), ms(4)).min(slowest);
+    let slow = draw.scale(topic::NETWORK, 1, fast.max(ms(1)), ms(12)).min(slowest);
     case.network.latency = Latency::between(fast, slow.max(fast));
     if case.scenario.target.facts().synchronous {
-        // It counts on messages that arrive in time.
+        // Synchronous protocols assume timely delivery.
         return;
     }
     if decide(2).chance(0.3) {
         case.network.latency.spikes = 0.01;
-        case.network.latency.spike = draw.scale(about::NETWORK, 3, ms(5), ms(60));
+        case.network.latency.spike = draw.scale(topic::NETWORK, 3, ms(5), ms(60));
     }
     if decide(6).chance(0.3) {
         case.network.loss = 0.001 * (1 + decide(7).below(30)) as f64;

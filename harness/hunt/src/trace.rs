@@ -1,57 +1,56 @@
-//! What happens inside a run, step by step, and how it is shown: an event log, and a message
-//! sequence chart in text.
+//! The steps of a simulated run, rendered as an event log or as a message sequence chart in text.
 
 use std::fmt::Write;
 
 use duress_core::history::{Host, Time};
 
-/// Something that happened.
+/// One event of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// When.
+    /// The virtual time.
     pub at: Time,
-    /// What.
+    /// The event.
     pub what: What,
 }
 
-/// What can happen.
+/// The kinds of events in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
-    /// A message is on its way.
+    /// A message is sent.
     Sent {
-        /// From whom.
+        /// The sender.
         from: Host,
-        /// To whom.
+        /// The receiver.
         to: Host,
-        /// What it says.
+        /// The formatted message.
         message: String,
     },
     /// A message arrives.
     Received {
-        /// From whom.
+        /// The sender.
         from: Host,
-        /// To whom.
+        /// The receiver.
         to: Host,
-        /// What it says.
+        /// The formatted message.
         message: String,
     },
     /// Messages are lost.
     Lost {
-        /// From whom.
+        /// The sender.
         from: Host,
-        /// To whom.
+        /// The receiver.
         to: Host,
-        /// How many.
+        /// The number of messages.
         messages: usize,
     },
-    /// Something happens at one node.
+    /// An event within one node.
     At {
-        /// Where.
+        /// The node.
         node: Host,
-        /// What.
+        /// The description.
         what: String,
     },
-    /// Something of the history: an operation, a fault, a phase.
+    /// An event of the history, such as an operation, a fault or a phase change.
     Noted(String),
 }
 
@@ -68,9 +67,9 @@ pub fn line(step: &Step) -> String {
     }
 }
 
-/// How wide a column of the chart is.
+/// The width of a chart column, in characters.
 const COLUMN: usize = 12;
-/// What is written beside an arrow is cut after this many characters.
+/// The maximum length of an arrow's label, in characters.
 const LABEL: usize = 60;
 
 /// A chart with a column for each of these nodes; time runs downwards. Messages are drawn where
@@ -79,7 +78,7 @@ pub fn chart(nodes: &[Host], steps: &[Step]) -> String {
     draw(nodes, "seconds", steps.iter().map(|step| (format!("{:.6}", step.at.seconds()), &step.what)))
 }
 
-/// The same of steps that have an order but no times: they are numbered from 1.
+/// Like [`chart`], for steps without times. They are numbered from 1.
 pub fn numbered(nodes: &[Host], steps: &[What]) -> String {
     draw(nodes, "step", steps.iter().enumerate().map(|(at, what)| ((at + 1).to_string(), what)))
 }

@@ -1,4 +1,4 @@
-//! What is found in a run: which promise was broken, in words.
+//! Checks a simulated run for safety and liveness violations.
 
 use std::fmt;
 
@@ -7,14 +7,14 @@ use duress_scenario::Scenario;
 use duress_sim::{Ended, SimRun};
 use smol_str::SmolStr;
 
-/// What a run violated. Findings of the same property are taken for the same thing.
+/// A property that a run can violate. Findings are grouped by property.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
     /// A checker's verdict was invalid.
     Checker(SmolStr),
-    /// Healed, and not every node served within the bound, or nobody ever did.
+    /// The cluster never served, or a node did not serve within the recovery limit after healing.
     Unavailable,
-    /// Healed, and every node served, but their logs did not become the same within the bound.
+    /// All nodes served after healing, but their logs did not converge within the limit.
     Convergence,
     /// A node's code panicked.
     Panic,
@@ -55,28 +55,27 @@ impl fmt::Display for Property {
     }
 }
 
-/// One broken promise of a run.
+/// One violation in a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
-    /// What was violated.
+    /// The violated property.
     pub property: Property,
-    /// In one sentence.
+    /// A one-sentence description.
     pub summary: String,
-    /// The story behind it.
+    /// The detailed explanation.
     pub explanation: Vec<String>,
-    /// The operations that show it: the places of their invocations among the run's events. Empty if
-    /// nobody names any.
+    /// The event indexes of the invocations that show the violation. Empty if the checker names none.
     pub core: Vec<usize>,
 }
 
-/// What became of a run.
+/// The result of checking one run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Judgement {
-    /// What was violated, the checkers' order first.
+    /// The violations, starting with those of the checkers, in order.
     pub violations: Vec<Violation>,
-    /// Why it can't be told whether everything was in order; `None` if it can.
+    /// The reason why the verdict is unknown, if it is.
     pub unknown: Option<String>,
-    /// The simulator itself failed, and this is what it said: nothing is known of the target.
+    /// The panic message, if the simulator itself failed.
     pub broken: Option<String>,
 }
 
@@ -87,7 +86,7 @@ impl Judgement {
     }
 }
 
-/// Judges a run by these checkers, and by whether it came to its end.
+/// Runs the checkers, and checks how the run ended.
 pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judgement {
     let mut judgement = Judgement::default();
     match Run::new(&run.events, false) {
@@ -95,7 +94,7 @@ pub fn judge(run: &SimRun, checkers: &[Box<dyn Judge>], budget: &Budget) -> Judg
         Ok(history) => {
             let check = || check_all(&history, checkers, &(*budget).into()).reports;
             let mut reports = check();
-            // Budgets go by the clock, which runs on while a hunt is stopped or kept waiting.
+            // Budgets use wall-clock time, which also passes while the process is stopped or starved.
             if reports.iter().any(Report::is_out_of_time) {
                 reports = check();
             }
@@ -143,7 +142,7 @@ impl Judgement {
     fn add(&mut self, report: Report, core: Vec<usize>, complete: bool) {
         match report.verdict {
             Verdict::Valid => {}
-            // What is missing at the end of a run that did not end well says nothing new.
+            // An aborted run is expected to lack its final reads.
             Verdict::Unknown if !complete => {}
             Verdict::Unknown => {
                 self.unknown.get_or_insert(report.summary);

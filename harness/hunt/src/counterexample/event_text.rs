@@ -2,10 +2,10 @@
 
 use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
 
-/// No more links than this are named one by one.
+/// The maximum number of links that are listed individually.
 const LINKS: usize = 6;
 
-/// What a fault does, or what its end brings back, as a sentence.
+/// Describes the injection or the healing of a fault in one sentence.
 pub(super) fn deed(fault: &FaultEvent, begins: bool) -> String {
     let links = links(fault);
     let hosts: Vec<&str> = fault.hosts.iter().map(|host| host.as_str()).collect();
@@ -17,7 +17,7 @@ pub(super) fn deed(fault: &FaultEvent, begins: bool) -> String {
             let what = if begins { "cut" } else { "whole again" };
             format!("The {noun} {} {is} {what}.", links.join(", "))
         }
-        // What could not be done says so itself.
+        // The description of a fault that was not injected already gives the reason.
         _ if hosts.is_empty() || fault.what.contains("not injected") => {
             format!("{}{}.", if begins { "Fault: " } else { "Over: " }, fault.what)
         }

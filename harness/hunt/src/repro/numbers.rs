@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Checked, MAX_NAMES, clip_name, most};
 
-/// No run has more messages and syncs than this, all links together.
+/// The maximum number of messages and syncs over all links.
 const MAX_NUMBERS: usize = 50_000;
 
-/// Those of a link; of a node's link to itself: of its disk's syncs.
+/// The message numbers of one link. A link from a node to itself stands for the node's disk syncs.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NumbersRow {

@@ -1,12 +1,11 @@
-//! Delta debugging: a small part of a whole that still does it.
+//! Delta debugging.
 
-/// Finds a small part of `all` that does what all of it does. `first` is given parts, in order, and
-/// says which is the first that does it; it may look at several at a time. The empty part is
-/// asked about first, because often nothing is needed.
+/// Finds a small subset of `all` that still fails. `first` receives candidate subsets and returns the index of the
+/// first failing one; it may test several in parallel. The empty subset is tried first, because it often suffices.
 ///
-/// A. Zeller and R. Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 2002,
-/// without the step that tries the parts alone: what is left out here seldom matters, so trying
-/// what is left is quicker. Asks O(n²) times at worst, and about 2 k log n times for k of n.
+/// A. Zeller and R. Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 2002. Only complements
+/// are tested, which is faster when most elements are irrelevant. It takes O(n²) tests at worst, and about 2 k log n to
+/// keep k of n elements.
 pub(crate) fn minimise<T: Clone>(
     all: &[T],
     mut first: impl FnMut(&mut dyn Iterator<Item = Vec<T>>) -> Option<usize>,
@@ -68,12 +67,11 @@ mod tests {
         assert_eq!(minimise(&[1], |parts| first(parts, |part| part.len() == 1)), [1]);
     }
 
-    /// However many are looked at together, the answer is the same.
     #[test]
     fn no_single_one_of_what_is_kept_can_be_left_out() {
         for seed in 0..200u64 {
             let all: Vec<u64> = (0..30).collect();
-            // Not monotonic: a part does it by its sum and its size.
+            // The predicate is not monotonic.
             let does = |part: &[u64]| part.len() == 30 || part.iter().sum::<u64>() % 7 < 3 + seed % 4 && part.len() > 2;
             let kept = minimise(&all, |parts| first(parts, does));
             assert!(does(&kept));

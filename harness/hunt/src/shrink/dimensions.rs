@@ -1,4 +1,4 @@
-//! The parts of a case that shrinking changes, one by one.
+//! Edits of a case that the shrinking passes share.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use duress_fault::{Fault, Grudge, Selector, Sides, Trigger};
 use duress_scenario::Workload;
 use duress_sim::Timed;
 
-/// Fewer slots. A slot's pace stays what it was.
+/// Sets the number of slots, and keeps the rate per slot.
 pub(super) fn set_concurrency(workload: &mut Workload, count: u16) {
     let before = f64::from(workload.concurrency());
     workload.set_rate(workload.rate().map(|rate| rate * f64::from(count) / before));
     workload.set_concurrency(count);
 }
 
-/// Leaves out hosts that are gone; whether anything of the fault is left.
+/// Removes hosts that no longer exist from a fault. Returns whether the fault still has an effect.
 pub(super) fn keep_hosts(timed: &mut Timed, there: impl Fn(&Host) -> bool) -> bool {
     if let Some(Trigger::Becomes { node: Some(node), .. }) = &timed.when
         && !there(node)
@@ -34,7 +34,7 @@ pub(super) fn keep_hosts(timed: &mut Timed, there: impl Fn(&Host) -> bool) -> bo
     }
 }
 
-/// One fault instead of two with times of their own that do the same, if only to other hosts or links.
+/// Merges two untriggered faults that are equal or differ only in their links.
 pub(super) fn joined(one: &Timed, other: &Timed) -> Option<Timed> {
     if one.when.is_some() || other.when.is_some() {
         return None;
@@ -55,21 +55,21 @@ pub(super) fn joined(one: &Timed, other: &Timed) -> Option<Timed> {
     Some(Timed { fault, at, lasts: one.end().max(other.end()) - at, ..one.clone() })
 }
 
-/// Whether it is other faults that are waited for.
+/// Whether the trigger depends on other faults.
 pub(super) fn waits_for_faults(trigger: &Trigger) -> bool {
     matches!(trigger, Trigger::Faults { .. })
 }
 
-/// The same faults, but those that wait for `such` a thing begin at the times at which they did in a run.
+/// Replaces the triggers that `select` accepts with the times at which they fired in a run.
 pub(super) fn untied(schedule: &[Timed], events: &[Event], such: fn(&Trigger) -> bool) -> Vec<Timed> {
-    let mut untied = schedule.to_vec();
+    let mut resolved = schedule.to_vec();
     let mut began = None;
     for event in events {
         match &event.kind {
             EventKind::Phase { phase: Phase::Main } => began = Some(event.time),
             EventKind::Fault(hit) if hit.stage == Stage::Start && !hit.hosts.is_empty() => {
                 let waited = |timed: &&mut Timed| timed.number == hit.fault && timed.when.as_ref().is_some_and(such);
-                if let (Some(began), Some(timed)) = (began, untied.iter_mut().find(waited)) {
+                if let (Some(began), Some(timed)) = (began, resolved.iter_mut().find(waited)) {
                     timed.when = None;
                     timed.at = Duration::from_nanos(event.time.0.saturating_sub(began.0));
                 }
@@ -77,12 +77,12 @@ pub(super) fn untied(schedule: &[Timed], events: &[Event], such: fn(&Trigger) ->
             _ => {}
         }
     }
-    untied.sort_by_key(|timed| (timed.at, timed.number));
-    untied
+    resolved.sort_by_key(|timed| (timed.at, timed.number));
+    resolved
 }
 
-/// The same faults with the hosts and links that they hit in a run; those that hit nobody are left
-/// as they were.
+/// Replaces selectors and grudges with the hosts and links that they resolved to in a run. Faults that matched no host
+/// are unchanged.
 pub fn concrete(schedule: &[Timed], events: &[Event]) -> Vec<Timed> {
     let mut named = schedule.to_vec();
     for event in events {
@@ -107,7 +107,7 @@ fn name_victims(fault: &mut Fault, hit: &FaultEvent) {
     }
 }
 
-/// Directed links; in pairs, if each is there with its opposite.
+/// A grudge of explicit links, which is bidirectional if every link has its reverse.
 fn links(directed: &[(Host, Host)]) -> Grudge {
     let opposite = |(from, to): &(_, _)| directed.iter().any(|(a, b)| (a, b) == (to, from));
     if !directed.iter().all(opposite) {
@@ -167,6 +167,6 @@ mod tests {
             event(1900, fault(3, Stage::Start, &[])),
         ];
         let wanted = [timed(3, 0, after(1)), timed(4, 0, operations), timed(2, 10, None), timed(1, 160, None)];
-        assert_eq!(untied(&schedule, &events, waits_for_faults), wanted, "3 hit nobody, and 4 waits for no fault");
+        assert_eq!(untied(&schedule, &events, waits_for_faults), wanted, "3 matched no host, and 4 waits for no fault");
     }
 }

@@ -1,15 +1,15 @@
-//! Leaving out operations, so that those that stay are asked when they were.
+//! Removes operations without changing the start times of the others.
 //!
-//! One that just vanishes lets all later ones of its slot come sooner, and where a client's next step depends on its
-//! last, as with locks, they are other ones, too. So it leaves a [`Gap`].
+//! Simply dropping an operation would make the later ones of its slot start sooner. In workloads such as locks, where
+//! each step depends on the last, it would also change them. A removed operation therefore leaves a [`Gap`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Shrinker;
 use crate::{Case, Done, Gap};
 
-/// Leaves one out, and a gap in its place. Only a client with a pace of its own is told that it succeeded: others would
-/// learn of values that nobody has written.
+/// Replaces an operation with a gap. Only self-paced workloads see it as successful; others would learn of values that
+/// were never written.
 pub(super) fn leave_out(case: &mut Case, done: &Done) {
     let ok = done.gap.ok && case.scenario.workload.has_own_pace();
     case.operations.skipped.insert(done.which);
@@ -17,12 +17,12 @@ pub(super) fn leave_out(case: &mut Case, done: &Done) {
 }
 
 impl Shrinker<'_> {
-    /// Leaves out all that are alike at once: the reads, what was refused.
+    /// Removes whole classes of operations, such as all reads or all failed writes.
     pub(super) fn sorts_of_operations(&mut self) {
         self.fewer_operations(|done| (done.f.to_string(), done.gap.ok), leave_out);
     }
 
-    /// Leaves out single ones, with their gaps and then without.
+    /// Removes single operations, first with gaps and then without.
     pub(super) fn operations(&mut self) {
         self.fewer_operations(|done| (done.gap.until, done.which), leave_out);
         self.fewer_operations(
@@ -33,12 +33,12 @@ impl Shrinker<'_> {
         );
     }
 
-    /// Delta debugging over groups of operations. What comes after the last that a slot is left with is not asked for.
+    /// Runs delta debugging over groups of operations, then ends each slot after its last remaining operation.
     fn fewer_operations<G: Clone + Ord>(&mut self, group: impl Fn(&Done) -> G, skip: impl Fn(&mut Case, &Done)) {
         let all = self.crew.operations(&self.best);
         let groups: BTreeSet<G> = all.iter().map(&group).collect();
         let mut base = self.best.clone();
-        // Nothing else takes the place of what is left out.
+        // Prevent new operations from replacing the removed ones.
         end_with(&mut base, &all);
         self.minimise(&Vec::from_iter(groups), |kept| {
             let mut candidate = base.clone();
@@ -51,7 +51,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Has each slot end with the last of these that is its own.
+/// Limits each slot to end with its last operation in `executed`.
 fn end_with(case: &mut Case, done: &[Done]) {
     let slots = usize::from(case.scenario.workload.concurrency());
     let mut limits: BTreeMap<usize, u64> = (0..slots).map(|slot| (slot, 0)).collect();

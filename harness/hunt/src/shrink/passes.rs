@@ -1,4 +1,4 @@
-//! The steps that make a case smaller, each of which leaves out or simplifies one sort of thing.
+//! The shrinking passes. Each simplifies one aspect of a case.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::{Shrinker, concrete, dimensions};
 use crate::Case;
 
 impl Shrinker<'_> {
-    /// Leaves out and simplifies until nothing helps any more, or time is over.
+    /// Repeats all passes until a fixed point or the deadline.
     pub(super) fn all_passes(&mut self) {
         while self.pass() {}
     }
 
-    /// Everything once. Whether anything has helped.
+    /// Runs each pass once. Returns whether another round is worthwhile.
     fn pass(&mut self) -> bool {
         let before = self.best.clone();
         self.rough_pass();
@@ -34,10 +34,10 @@ impl Shrinker<'_> {
         self.best != before && !self.over()
     }
 
-    /// The steps that leave out much at a time.
+    /// Runs the passes that remove the most.
     pub(super) fn rough_pass(&mut self) {
-        // First of all a network without chance, if that is enough: where the violation depends on
-        // the latency of single messages, leaving out anything else would make it go away.
+        // Try a constant network first. If the violation depends on individual latencies, any other removal would hide
+        // it.
         self.surroundings();
         self.keep_numbers();
         self.options();
@@ -48,11 +48,11 @@ impl Shrinker<'_> {
         self.sorts_of_operations();
     }
 
-    /// Leaves out faults.
+    /// Removes faults.
     pub(super) fn faults(&mut self) {
         let (all, base) = (self.best.schedule.clone(), self.best.clone());
         self.minimise(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
-        // Faults that only tell others when to begin can go as soon as those have times.
+        // A fault that only triggers others can be removed once those have fixed start times.
         let run = self.crew.simulate(&self.best);
         let untied = dimensions::untied(&self.best.schedule, &run.events, dimensions::waits_for_faults);
         self.crew.recycle(run);
@@ -62,15 +62,15 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Ends the run where the violation has happened: as few operations of each slot as possible.
+    /// Ends the run soon after the violation, by bisecting the number of operations per slot.
     fn stop_early(&mut self) {
         let slots = usize::from(self.best.scenario.workload.concurrency());
         let run = self.crew.simulate(&self.best);
-        // No slot has begun more than that, and no more than that is needed.
+        // The total number of invocations is an upper bound for each slot.
         let begun = run.events.iter().filter(|event| matches!(event.kind, EventKind::Invoke(_))).count() as u64;
         self.crew.recycle(run);
         let (mut low, mut high) = (0, begun);
-        // Not monotonic in general, so only what was tried counts.
+        // The predicate is not monotonic, so only tested limits are adopted.
         while low < high && !self.over() {
             let middle = low + (high - low) / 2;
             let helped = self.attempt(|case| {
@@ -91,7 +91,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// What a hunt drew of the target's options is again as the scenario has it.
+    /// Resets the target options that the hunt randomized.
     fn options(&mut self) {
         for name in self.best.scenario.target.unlike(&self.hunted) {
             let Some(target) = self.best.scenario.target.like(&self.hunted, name) else { continue };
@@ -120,7 +120,7 @@ impl Shrinker<'_> {
         });
     }
 
-    /// Silences slots: all operations of some clients are left out.
+    /// Removes slots, then reduces the number of client hosts and keys.
     fn slots(&mut self) {
         let silent = |case: &Case, slot: &usize| case.operations.limits.get(slot) == Some(&0);
         let slots = usize::from(self.best.scenario.workload.concurrency());
@@ -133,7 +133,7 @@ impl Shrinker<'_> {
             }
             candidate
         });
-        // Slots at the end that do nothing need not be there.
+        // Drop trailing idle slots.
         let last = (0..slots).rev().find(|slot| !silent(&self.best, slot)).unwrap_or(0);
         let count = (last + 1) as u16;
         self.attempt(|case| {
@@ -160,11 +160,11 @@ impl Shrinker<'_> {
         }));
     }
 
-    /// Fewer nodes, where the target can do with fewer.
+    /// Reduces the number of nodes.
     fn nodes(&mut self) {
         for nodes in 1..self.best.scenario.target.nodes() {
             let Some(target) = self.best.scenario.target.with_nodes(nodes) else { continue };
-            // With so few it may promise less: that would be another story.
+            // A smaller cluster may have weaker guarantees, which would make this a different finding.
             if target.facts().caveat().is_some() && self.best.scenario.target.facts().caveat().is_none() {
                 continue;
             }
@@ -181,9 +181,9 @@ impl Shrinker<'_> {
         }
     }
 
-    /// An ordinary network, sound disks, true clocks.
+    /// Tries a constant network, reliable disks and exact clocks.
     fn surroundings(&mut self) {
-        // A finding that has nothing to do with it should not look as if it had.
+        // Drop quorum-first healing unless the violation needs it.
         self.attempt(|case| case.scenario.limits.heal = Some(Heal::All));
         let always = |time| Latency::between(time, time);
         let millisecond = Duration::from_millis(1);
@@ -206,7 +206,7 @@ impl Shrinker<'_> {
         self.attempt(|case| case.clocks = Clocks { offset: Duration::ZERO, drift_ppm: 0 });
     }
 
-    /// Faults say whom they hit, and no longer how they chose.
+    /// Replaces selectors with the hosts that they chose.
     fn name_victims(&mut self) {
         let run = self.crew.simulate(&self.best);
         let named = concrete(&self.best.schedule, &run.events);
@@ -219,7 +219,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Two faults that do the same become one that lasts as long as both.
+    /// Merges equivalent faults into one that spans both.
     fn join(&mut self) {
         let mut at = 0;
         while at < self.best.schedule.len() {
@@ -238,7 +238,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Fewer links, or fewer hosts, in each fault.
+    /// Reduces the links or hosts of each fault.
     fn links(&mut self) {
         for at in 0..self.best.schedule.len() {
             let base = self.best.clone();
@@ -247,7 +247,7 @@ impl Shrinker<'_> {
                 candidate.schedule[at].fault = fault;
                 candidate
             };
-            // A fault without links or hosts is none: it stays the case that it was.
+            // An empty set of links or hosts is invalid, and maps to the unchanged case.
             let grudge = |links: &[_], one_way| match links.is_empty() {
                 true => None,
                 false => Some(Grudge::Links { links: links.to_vec(), one_way }),
@@ -267,7 +267,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Shorter faults, at rounder times.
+    /// Shortens faults and rounds their times.
     fn durations(&mut self) {
         for at in 0..self.best.schedule.len() {
             while self.best.schedule[at].lasts > Duration::from_millis(20) {

@@ -1,9 +1,9 @@
-//! Getting out of a case from which no single thing can be left out.
+//! Escapes local minima, where no single element of a case can be removed.
 //!
-//! Often a fault is needed only because another one ends too soon, and an operation only because a snapshot is due after
-//! so many. So something is left out and something else is nudged *together*. Where that doesn't help, nudges alone lead
-//! to another case of the same size, from which it may: a local search with sideways moves (as in Selman, Levesque and
-//! Mitchell, "A new method for solving hard satisfiability problems", AAAI 1992).
+//! A fault is often needed only because another one ends too soon, and an operation only to reach a snapshot threshold.
+//! Each candidate therefore combines a removal with a small random change. If that fails, random changes alone move to
+//! another case of the same size. This is local search with sideways moves (Selman, Levesque and Mitchell, "A new
+//! method for solving hard satisfiability problems", AAAI 1992).
 
 use std::time::Duration;
 
@@ -14,26 +14,26 @@ use super::operations::leave_out;
 use super::{Shrinker, Size, dimensions};
 use crate::{Case, Done};
 
-/// So many smaller cases are tried from each one.
+/// The number of candidates per step.
 const TRIES: u64 = 60;
-/// So many steps aside are taken when none of them will do.
+/// The number of sideways moves after a step that finds no smaller case.
 const ASIDE: u64 = 6;
-/// So many rounds without a smaller finding end the search.
+/// The search ends after this many rounds without improvement.
 const IN_VAIN: u64 = 60;
-/// The most faults and operations that still make a short story.
+/// The maximum numbers of faults and operations in a short counterexample.
 pub(super) const FAULTS: usize = 5;
 const OPERATIONS: usize = 15;
 
 impl Size {
-    /// Whether it can be told in a few lines.
+    /// Whether the counterexample fits in a few lines.
     pub(super) fn is_short(&self) -> bool {
         self.faults <= FAULTS && self.operations <= OPERATIONS
     }
 }
 
 impl Shrinker<'_> {
-    /// Goes on until the finding is short, or many rounds brought nothing. No fault gets longer than the
-    /// longest of its kind in the `original`: that might be more than the target has promised to stand.
+    /// Searches until the case is short or stops improving. No fault grows beyond the longest of its kind in
+    /// `original`, because that could exceed the target's assumptions.
     pub(super) fn shake(&mut self, original: &Case) {
         let (mut smallest, mut size) = (self.best.clone(), self.size());
         if !size.is_short() {
@@ -60,7 +60,7 @@ impl Shrinker<'_> {
         self.best = smallest;
     }
 
-    /// Takes the first of some cases that are changed so, and nudged.
+    /// Adopts the first failing candidate that combines `change` with random perturbations.
     fn step(&mut self, original: &Case, change: impl Fn(&mut Case, Seed)) -> bool {
         self.steps += 1;
         let (base, step) = (self.best.clone(), Seed(self.steps).derive("shake"));
@@ -81,7 +81,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Leaves out some of what there is too much of.
+/// Removes a fault or a range of operations, depending on which limit is exceeded.
 fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
     let below = |key: u64, bound: usize| seed.decide(&[key]).below(bound.max(1) as u64) as usize;
     let faults = case.schedule.len();
@@ -94,7 +94,7 @@ fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
         return;
     }
     let count = seed.decide(&[3]).log_uniform(1.0, (done.len() as f64 * 0.9).max(1.0)) as usize;
-    // What comes first often does no more than get the target somewhere.
+    // Prefer a prefix, which often only sets up the target's state.
     let from = if below(4, 2) == 0 { 0 } else { below(5, done.len()) };
     done.iter().skip(from).take(count).for_each(|done| leave_out(case, done));
     if let Some(target) = case.scenario.target.with_less(1 + below(6, done.len().saturating_sub(count)) as u64) {
@@ -102,7 +102,7 @@ fn smaller(case: &mut Case, size: &Size, done: &[Done], seed: Seed) {
     }
 }
 
-/// Moves the beginning of a fault, its end, both, or all that comes from then on.
+/// Shifts a fault's start, its end, or both, or all later faults.
 fn nudge(case: &mut Case, original: &Case, seed: Seed) {
     let Some(one) = seed.decide(&[0]).pick(&case.schedule).cloned() else { return };
     let by = Duration::from_millis(seed.decide(&[1]).log_uniform(1.0, 1_000.0) as u64);
@@ -127,7 +127,7 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
     case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
 }
 
-/// Makes delays a little longer or shorter, none longer than the longest: fewer steps may lead as far.
+/// Varies the delay faults, without exceeding the longest delay.
 fn other_delays(case: &mut Case, seed: Seed) {
     let delays = case.schedule.iter_mut().filter_map(|timed| match &mut timed.fault {
         Fault::Links { harm: LinkHarm::Delay { by, .. }, .. } => Some(by),
@@ -141,8 +141,8 @@ fn other_delays(case: &mut Case, seed: Seed) {
     }
 }
 
-/// Has a fault spare one of its links, or hit one more that the `original` harms in the same way: then it may do the
-/// work of another fault.
+/// Removes a link from a fault, or adds one that has the same fault in `original`. This may make another fault
+/// redundant.
 fn other_link(case: &mut Case, original: &Case, seed: Seed) {
     let hosts = case.scenario.host_names();
     let at = seed.decide(&[0]).below(case.schedule.len().max(1) as u64) as usize;

@@ -1,5 +1,4 @@
-//! What is left to chance: the numbers that decisions are drawn by, and which messages' travel is
-//! drawn at all.
+//! Shrinks randomness: fixes the message numbers that key decisions, and reduces the set of randomized messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -10,13 +9,13 @@ use duress_sim::{Chance, Numbered, Numbering, Numbers, SimRun};
 use super::{Shrinker, steady};
 use crate::Case;
 
-/// Where more pieces than this are needed, single messages are of no interest.
+/// Refinement stops when more than this many groups of messages are needed.
 const MAX_PIECES: usize = 128;
 
 type Link = (Host, Host);
 
 impl Shrinker<'_> {
-    /// From now on messages have their numbers by when they are sent. The run stays as it is.
+    /// Switches to numbering messages by send time. This does not change the run.
     pub(super) fn keep_numbers(&mut self) {
         let chance = !steady(&self.best.network) || self.best.disk.sync.low != self.best.disk.sync.high;
         if chance && self.best.numbering == Numbering::Counted {
@@ -27,8 +26,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Leaves as few messages to chance as possible: first links, then halves of what is left of
-    /// them, down to single messages.
+    /// Minimizes the set of randomized messages: first by link, then by repeated halving.
     pub(super) fn chance(&mut self) {
         if steady(&self.best.network) || self.attempt(|case| case.chance = Chance::Only(BTreeMap::new())) {
             return;
@@ -54,7 +52,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Nothing is left to chance on the links of hosts that were left out: no file may name them.
+    /// Drops the links of removed hosts, which a repro file must not name.
     pub(super) fn forget_hosts(&mut self) {
         let hosts = self.best.scenario.host_names();
         if let Chance::Only(links) = &mut self.best.chance {
@@ -62,8 +60,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Only the numbers that matter are kept, where the run is the same without the others; `run` is
-    /// that of the best case.
+    /// Drops the message numbers that do not affect the trace. `run` is the run of the best case.
     pub(super) fn forget_numbers(&mut self, run: &SimRun) {
         if !matches!(self.best.numbering, Numbering::Kept(_)) {
             return;
@@ -84,12 +81,12 @@ impl Shrinker<'_> {
     }
 }
 
-/// The same numbers, and told.
+/// An equivalent numbering that also records its numbers in the run.
 pub(super) fn told(numbering: &Numbering) -> Numbering {
     if *numbering == Numbering::Counted { Numbering::Told } else { numbering.clone() }
 }
 
-/// Whether the travel of a link's message with this number is left to chance.
+/// Whether the delivery of this message is randomized.
 pub(super) fn is_drawn(chance: &Chance, link: &Link, number: u64) -> bool {
     match chance {
         Chance::All => true,
@@ -97,7 +94,7 @@ pub(super) fn is_drawn(chance: &Chance, link: &Link, number: u64) -> bool {
     }
 }
 
-/// A link's numbers; those of ordinary messages become 0, and a row of them one.
+/// Compacts a link's numbers: messages that are not randomized get 0, and consecutive equal entries are merged.
 fn without_ordinary(chance: &Chance, (link, sent): &Numbered) -> Numbered {
     let disk = link.0 == link.1;
     let number = |number: u64| if disk || is_drawn(chance, link, number) { number } else { 0 };
@@ -123,7 +120,7 @@ fn halves((link, numbers): (Link, Vec<u64>)) -> Vec<(Link, Vec<u64>)> {
     vec![(link.clone(), first.to_vec()), (link, second.to_vec())]
 }
 
-/// These messages are left to chance; numbers that touch become a range.
+/// Randomizes only these messages. Adjacent numbers are merged into ranges.
 fn only(pieces: &[(Link, Vec<u64>)]) -> Chance {
     let mut links: BTreeMap<Link, Vec<RangeInclusive<u64>>> = BTreeMap::new();
     for (link, numbers) in pieces {

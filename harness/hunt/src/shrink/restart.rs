@@ -1,10 +1,8 @@
-//! Looking for the same violation again, in runs that are small from the start.
+//! Searches for the same violation in fresh, small runs.
 //!
-//! Leaving out gets stuck where a run needs much only to get somewhere: sixty writes until a snapshot is
-//! due, a network that is slow at the right moments. Often the same thing happens to a few operations
-//! under the same few faults, only seldom. So what is left of the faults is tried on many small runs,
-//! each with a seed of its own and the faults at slightly other times; what is found is made smaller in
-//! turn, and kept if it is smaller than what was there.
+//! Removal stalls when a run needs a long prefix to reach a state, such as sixty writes before a snapshot. The same
+//! violation often occurs with few operations, only rarely. The remaining faults are therefore tried on many small
+//! runs, each with its own seed and jittered times. A failing run is shrunk in turn, and kept if it is smaller.
 
 use std::time::{Duration, Instant};
 
@@ -15,22 +13,22 @@ use duress_sim::{Chance, Clocks, Disk, Latency, Network, Numbering};
 use super::{Shrinker, Size};
 use crate::{Case, Selection};
 
-/// So many runs are tried in a round.
+/// The number of runs per round.
 const TRIES: u64 = 1_500;
-/// So many rounds without a smaller finding end the search: each shape twice.
+/// The search ends after this many rounds without improvement, which tries each shape twice.
 pub(super) const IN_VAIN: u64 = 2 * SHAPES;
-/// How many operations the runs of a round have, and whether messages may take any time: one shape each.
+/// Operation counts. A round's shape is one of these, with either a constant or the original network.
 const OPERATIONS: [u64; 4] = [16, 32, 8, 64];
 const SHAPES: u64 = 2 * OPERATIONS.len() as u64;
 
-/// Small enough that nobody wishes for less.
+/// Whether further shrinking is not worth the time.
 fn is_small(size: &Size) -> bool {
     size.faults <= 3 && size.operations <= 8 && size.chance == 0
 }
 
 impl Shrinker<'_> {
-    /// Looks for smaller findings, round by round, until there is nothing to wish for, `patience` rounds
-    /// in a row brought nothing, or it is `until`. `original` is the case that was to be made smaller.
+    /// Searches until the case is small, `max_stalled` consecutive rounds bring no improvement, or `until` passes.
+    /// `original` is the case before shrinking.
     pub(super) fn look_again(&mut self, original: &Case, patience: u64, until: Instant) {
         let mut size = self.size();
         let mut in_vain = 0;
@@ -57,7 +55,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// A small run under the faults that are left: the scenario of a round.
+/// The base case of a round: a small run with the remaining faults.
 fn shape(best: &Case, original: &Case, round: u64) -> Case {
     let operations = OPERATIONS[(round / 2 % OPERATIONS.len() as u64) as usize];
     let mut case = Case { schedule: best.schedule.clone(), ..original.clone() };
@@ -82,13 +80,13 @@ fn shape(best: &Case, original: &Case, round: u64) -> Case {
     workload.limit_ops(operations);
     if !workload.has_own_pace() {
         let rate = operations as f64 / case.scenario.time.as_secs_f64();
-        // In a row, or while the faults last.
+        // Either spread the operations over the faults, or issue them in a burst.
         workload.set_rate(Some((rate * [1.5, 6.0][(round / SHAPES % 2) as usize]).ceil()));
     }
     case
 }
 
-/// One of a round's runs: the faults keep their order, roughly, and not their times.
+/// One candidate of a round. Fault times are jittered, roughly preserving their order.
 fn variant(shape: &Case, number: u64) -> Case {
     let mut case = shape.clone();
     let seed = Seed(number).derive("again");

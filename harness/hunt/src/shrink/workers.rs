@@ -1,4 +1,4 @@
-//! Simulators on several threads, which try candidates for a smaller case.
+//! A pool of simulators that test shrinking candidates in parallel.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -11,9 +11,9 @@ use crate::repro::has_possible_faults;
 use crate::{BUDGET, Case, Done, MakeSimulator, Property, Simulator, Violation, judge};
 
 pub(super) struct Crew<'a> {
-    /// `None` if one thread does it all.
+    /// `None` when running on one thread.
     pool: Option<rayon::ThreadPool>,
-    /// One for each thread. Locked while it simulates, and never while a checker is at work.
+    /// One per thread. The lock is held during simulation, but not during checking.
     simulators: Vec<Mutex<Box<dyn Simulator>>>,
     checkers: Vec<Box<dyn Judge>>,
     property: &'a Property,
@@ -22,7 +22,7 @@ pub(super) struct Crew<'a> {
 
 impl Crew<'_> {
     pub(super) fn new<'a>(case: &Case, property: &'a Property, make: &MakeSimulator<'_>, jobs: usize) -> Crew<'a> {
-        // Without threads of its own it takes longer, that is all.
+        // Fall back to one thread if the pool cannot be built.
         let pool = (jobs > 1).then(|| rayon::ThreadPoolBuilder::new().num_threads(jobs).build().ok()).flatten();
         let simulators: Vec<_> = (0..pool.as_ref().map_or(1, |_| jobs)).map(|_| make()).collect();
         let checkers = simulators[0].checkers(&case.scenario);
@@ -40,7 +40,7 @@ impl Crew<'_> {
         self.tried.load(Ordering::Relaxed)
     }
 
-    /// Carries out a run. It is given back with [`recycle`](Crew::recycle), or kept.
+    /// Simulates a case. Pass the run to [`recycle`](Crew::recycle) to reuse its memory.
     pub(super) fn simulate(&self, case: &Case) -> SimRun {
         let mut simulator = self.simulator().lock().unwrap_or_else(PoisonError::into_inner);
         simulator.simulate(case)
@@ -60,13 +60,13 @@ impl Crew<'_> {
         &self.simulators[thread.unwrap_or(0)]
     }
 
-    /// What is wrong with a run, if it violates the property.
+    /// The run's violation of the property, if any.
     pub(super) fn violation(&self, run: &SimRun) -> Option<Violation> {
         let violations = judge(run, &self.checkers, &BUDGET).violations;
         violations.into_iter().find(|violation| violation.property == *self.property)
     }
 
-    /// Whether a case violates the property, and can be kept.
+    /// Whether the case violates the property and can be stored as a repro.
     pub(super) fn violates(&self, case: &Case) -> bool {
         self.tried.fetch_add(1, Ordering::Relaxed);
         let run = self.simulate(case);
@@ -75,7 +75,7 @@ impl Crew<'_> {
         violates && has_possible_faults(case)
     }
 
-    /// The first of these that violates the property: the same one, however many threads there are.
+    /// The index of the first violating candidate, regardless of the number of threads.
     pub(super) fn first(&self, candidates: &[Case]) -> Option<usize> {
         match &self.pool {
             Some(pool) if candidates.len() > 1 => {

@@ -1,5 +1,4 @@
-//! Runs that end badly: a node's code panics, nobody ever answers, nodes don't answer any more.
-//! Each is found, shrunk and counted; a harness that fails is no finding.
+//! Panics and unavailability are found, shrunk and counted. A harness failure is not a finding.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -14,7 +13,7 @@ use duress_target_api::client::{self, Answer, Disposition, Policy};
 use duress_target_api::{Effects, Input, Machine, NodeId, Observation, Reading, Role, Status};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 
-/// What is wrong with it.
+/// The defect to simulate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Flaw {
     None,
@@ -22,13 +21,13 @@ enum Flaw {
     Panics(u32),
     /// Never answers.
     Silent,
-    /// Answers so many requests, and then no more.
+    /// Stops responding after this many requests.
     Deaf(u32),
     /// The harness itself fails.
     Harness,
 }
 
-/// A node that answers every request, to a point.
+/// A node that acknowledges every request until its defect strikes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Toy {
     flaw: Flaw,
@@ -117,7 +116,7 @@ impl Service<Toy> for Clients {
     }
 }
 
-/// One write after the other.
+/// Generates a fixed number of writes.
 struct Writes {
     left: u32,
     harness: bool,
@@ -197,8 +196,9 @@ fn hunted(flaw: Flaw, runs: u64) -> Hunted {
     assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.runs);
     for (property, found) in &hunted.findings {
         let case = duress_hunt::case(&scenario(), &options, found.seed);
-        let shrunk = shrink(&scenario(), &case, property, &make, 2, Duration::from_secs(20)).expect("it shows again");
-        assert!(shrunk.complete, "it did not end by itself");
+        let shrunk =
+            shrink(&scenario(), &case, property, &make, 2, Duration::from_secs(20)).expect("the violation repeats");
+        assert!(shrunk.complete, "shrinking reached its deadline");
         assert!(
             shrunk.after.faults == 0 && shrunk.after.operations <= 2 && shrunk.after.chance == 0,
             "{:?}",
@@ -244,12 +244,12 @@ fn a_target_that_stops_serving_is_unavailable_and_named() {
 fn a_harness_that_fails_is_no_finding() {
     let hunted = hunted(Flaw::Harness, 1_000);
     assert!(hunted.findings.is_empty(), "{:?}", hunted.findings.keys());
-    let (_, said) = hunted.broken.expect("it is known");
+    let (_, said) = hunted.broken.expect("the failure is recorded");
     assert_eq!(said, "the harness is out of order");
     assert!(hunted.runs < 1_000, "and the hunt ended");
 }
 
-/// Meets a limit so often, as any search meets that of time whose process is stopped for a while.
+/// A checker that reports an exhausted budget a given number of times, as if its process had been stopped.
 struct KeptWaiting(Limit, AtomicU32);
 
 impl Judge for KeptWaiting {

@@ -1,5 +1,4 @@
-//! Repro files that may come from anywhere: what makes no sense is refused with a message that
-//! says where, and nothing is worse than that.
+//! Malformed repro files are rejected with a located error, and never cause a panic or a hang.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,7 @@ fn plugs() -> Plugs<'static> {
     }
 }
 
-/// A file with everything in it that a file can have.
+/// A valid file that uses the optional sections.
 fn good() -> String {
     let scenario = Scenario::parse(SCENARIO, "atc", &[], &plugs()).unwrap();
     let extras = Extras { kinds: Kind::ALL.iter().map(|(kind, _)| *kind).collect(), asked: true };
@@ -43,7 +42,7 @@ fn good() -> String {
     text
 }
 
-/// The file with something else in the first line that begins with this, at any depth.
+/// Replaces the first line that starts with `line`, at any indentation.
 fn with(good: &str, line: &str, instead: &str) -> Vec<u8> {
     let mut done = false;
     let replace = |old: &str| {
@@ -65,7 +64,7 @@ fn refused(name: &str, bytes: &[u8]) -> String {
         Ok(_) => panic!("{name} was taken"),
         Err(error) => error.to_string(),
     };
-    // Far more than it takes; a bomb that goes off takes longer than anybody waits.
+    // A generous bound. Expanding an alias bomb would take far longer.
     assert!(began.elapsed() < Duration::from_secs(60), "{name} took {:?}", began.elapsed());
     assert!(error.starts_with("hostile.repro.yaml: "), "{name}: {error}");
     assert!(error.len() < 1_000, "{name}: a message of {} bytes", error.len());
@@ -75,7 +74,7 @@ fn refused(name: &str, bytes: &[u8]) -> String {
 #[test]
 fn one_wrong_thing_is_refused_and_located() {
     let good = good();
-    // Which line is replaced by what, and what the message has to say: where it is, mostly.
+    // The line to replace, its replacement, and text that the error must contain.
     let wrong = [
         ("format:", "format: 1", "format is 1"),
         ("format:", "format: -1", "format"),
@@ -140,7 +139,7 @@ fn what_is_no_repro_file_is_refused() {
         bomb.push_str(&format!("a{level}: &a{level} [{aliases}]\n"));
     }
     let scenario_bomb = good.replace("scenario:\n", &format!("{bomb}scenario:\n"));
-    // The same, flat: each alias stands for no more than the parser's own bound allows.
+    // A flat bomb, in which each alias stays within the parser's own limit.
     let many = format!("a: &a [{}]\nb: [{}]\n", vec!["1"; 20_000].join(","), vec!["*a"; 20_000].join(","));
     let files: [(&str, Vec<u8>); 18] = [
         ("empty", Vec::new()),
@@ -165,7 +164,7 @@ fn what_is_no_repro_file_is_refused() {
     for (name, bytes) in &files {
         refused(name, bytes);
     }
-    // Whatever is missing of it, it is not complete.
+    // Every truncation is rejected.
     for part in 1..40 {
         let cut = good.len() * part / 40;
         if good.is_char_boundary(cut) {
@@ -174,7 +173,7 @@ fn what_is_no_repro_file_is_refused() {
     }
 }
 
-/// A tampering with some bytes of a file.
+/// A random splice: offset, length and replacement.
 fn tampering() -> impl Strategy<Value = (usize, usize, Vec<u8>)> {
     let pieces = prop_oneof![
         prop::collection::vec(any::<u8>(), 0..12),
@@ -212,7 +211,7 @@ proptest! {
             let end = (at + length).min(bytes.len());
             bytes.splice(at..end, piece);
         }
-        // A file that is still taken can be written again, and is the same then.
+        // A file that still parses must round-trip.
         if let Ok(repro) = Repro::parse(&bytes, "tampered", &plugs()) {
             let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugs()).expect("what was read can be written");
             prop_assert_eq!(again, repro);

@@ -1,4 +1,4 @@
-//! Drawn cases can be written down and read again, and rubbish is refused.
+//! Cases round-trip through repro files, and invalid files are rejected.
 
 use duress_core::plugin::Plugs;
 use duress_core::seed::Seed;
@@ -111,7 +111,7 @@ fn draws_stay_within_the_scenario_and_differ() {
                 let mut options = asked.target.options().iter();
                 options.any(|(option, value)| option.name == name && option.fixed().as_ref() == Some(value))
             };
-            assert!(drawn.target.unlike(&asked.target).into_iter().all(free), "what was chosen stays");
+            assert!(drawn.target.unlike(&asked.target).into_iter().all(free), "explicit options are kept");
             assert_eq!(drawn.target.nodes(), asked.target.nodes());
             let asked_kinds: Vec<&str> = match &asked.faults {
                 duress_scenario::Faults::None => vec![],
@@ -195,7 +195,7 @@ fn rubbish_is_refused_without_a_panic() {
         assert!(Repro::parse(text.as_bytes(), "rubbish", &plugs()).is_err(), "{text}");
     }
     let deep = "[".repeat(100_000);
-    // Before a parser of YAML has had it for long.
+    // The depth limit applies before the full YAML parser runs.
     assert!(Repro::parse(deep.as_bytes(), "deep", &plugs()).unwrap_err().to_string().contains("nested deeper than 64"));
     let hidden = "[\"]\",".repeat(30_000);
     assert!(
