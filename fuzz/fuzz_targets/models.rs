@@ -1,4 +1,4 @@
-//! Any bytes as a small history, judged by every model.
+//! Any bytes as a small history, checked by every model.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| duress_fuzz::entries::judged(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| duress_fuzz::entries::models(bytes));

@@ -1,15 +1,15 @@
-//! The entries of the fuzzers: each takes any bytes, and panics only if something is wrong with us.
-//! A test of the checkers' crate (`checkers/catalog/tests/it/corpus.rs`) plays the stored corpus through them.
+//! The fuzzers' entry points. Each accepts any bytes, so a panic is a bug. `checkers/catalog/tests/it/corpus.rs` runs
+//! the stored corpus through them.
 
 use duress_catalog::models;
 use duress_checker_api::{Budget, Run, Settings};
 use duress_core::history::{Outcome, operations};
 use duress_formats::{Format, Imported, Keys, Options, read, write};
 
-/// The largest history that is judged: all models, by searches that may be exponential.
-const MAX_JUDGED: usize = 16;
+/// The maximum number of operations to check, because the searches may be exponential.
+const MAX_CHECKED: usize = 16;
 
-/// Whatever it is, compressed or not.
+/// Detects the format and the compression.
 pub fn any(bytes: &[u8]) {
     read_as(None, bytes);
 }
@@ -53,7 +53,7 @@ pub fn binary(bytes: &[u8]) {
     ];
     for prefix in PREFIXES {
         match read(&[prefix, bytes].concat(), &Options { max_bytes: 1 << 20, ..Options::default() }) {
-            Ok(history) => holds_together(&history),
+            Ok(history) => assert_round_trips(&history),
             Err(error) => assert!(!error.message.is_empty()),
         }
     }
@@ -65,10 +65,10 @@ pub fn own(bytes: &[u8]) {
 }
 
 /// All models, on a small history in any format.
-pub fn judged(bytes: &[u8]) {
+pub fn models(bytes: &[u8]) {
     let options = Options { max_bytes: 1 << 20, ..Options::default() };
     let Ok(history) = read(bytes, &options) else { return };
-    if history.operations.len() > MAX_JUDGED {
+    if history.operations.len() > MAX_CHECKED {
         return;
     }
     let budget = Budget { time: std::time::Duration::from_secs(2), memory_bytes: 16 << 20 };
@@ -85,20 +85,20 @@ fn read_as(format: Option<Format>, bytes: &[u8]) {
     for keys in [Keys::Auto, Keys::Single, Keys::Independent] {
         let options = Options { format, keys, max_bytes: 1 << 20, ..Options::default() };
         match read(bytes, &options) {
-            Ok(history) => holds_together(&history),
+            Ok(history) => assert_round_trips(&history),
             Err(error) => assert!(!error.message.is_empty()),
         }
     }
 }
 
-/// What must be true of every history that was read: it can be turned into events and written in
-/// every format, and reads back with as many operations unless something grave was lost.
-fn holds_together(history: &Imported) {
+/// Asserts that a parsed history converts to events, can be written in every format, and reads back with the same
+/// number of operations unless the writer reported a grave loss.
+fn assert_round_trips(history: &Imported) {
     operations(&history.events().events).expect("converted events are well-formed");
     for format in Format::ALL {
         let mut text = Vec::new();
         let lost = write(history, format, &mut text).expect("memory can be written to");
-        // These leave out on purpose what tells nothing.
+        // These formats deliberately omit operations that carry no information.
         let whole = match format {
             Format::JsonLines | Format::Porcupine => false,
             // These drop transactions without effect, and Plume has one line for each aborted write.

@@ -1,3 +1,3 @@
-//! What the fuzzers call.
+//! Code shared by the fuzz targets.
 
 pub mod entries;

@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Carried elsewhere, it finds its libraries beside itself. Here there are none. A static build has no use for
-    // that, and doesn't start with it.
+    // On a remote host, the shared libraries are copied next to the binary. A static build would fail to start with an
+    // rpath.
     if !std::env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static")) {
         println!("cargo::rustc-link-arg-bins=-Wl,-rpath,$ORIGIN");
     }
     commit();
 }
 
-/// So many digits name a commit.
+/// The length of an abbreviated commit hash.
 const DIGITS: usize = 10;
 
-/// Says so to the compiler.
+/// Passes the commit hash to the compiler.
 fn commit() {
     println!("cargo:rerun-if-env-changed=DURESS_COMMIT");
     let given = std::env::var("DURESS_COMMIT").ok();
@@ -32,7 +32,7 @@ fn commit() {
 fn head() -> Option<String> {
     let root = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR")?).join("../..");
     let git = directory(&root.join(".git"))?;
-    // Both change only when something else is checked out; the log also with every commit.
+    // HEAD changes on checkout, and its reflog on every commit.
     for file in ["HEAD", "logs/HEAD"] {
         if git.join(file).exists() {
             println!("cargo:rerun-if-changed={}", git.join(file).display());
@@ -40,7 +40,7 @@ fn head() -> Option<String> {
     }
     let head = fs::read_to_string(git.join("HEAD")).ok()?;
     let Some(name) = head.trim().strip_prefix("ref: ") else { return Some(head.trim().into()) };
-    // A working tree of its own shares its branches with the others.
+    // A linked worktree keeps its branches in the common directory.
     let shared = fs::read_to_string(git.join("commondir")).map_or_else(|_| git.clone(), |path| git.join(path.trim()));
     let loose = fs::read_to_string(shared.join(name)).ok().map(|commit| commit.trim().to_owned());
     loose.or_else(|| {
@@ -49,7 +49,7 @@ fn head() -> Option<String> {
     })
 }
 
-/// Where the repository is: `.git` itself, or what it names.
+/// The git directory: `.git` itself, or the path in that file.
 fn directory(git: &Path) -> Option<PathBuf> {
     if git.is_dir() {
         return Some(git.to_owned());

@@ -1,4 +1,4 @@
-//! The linearizability engine beside two others, on the same histories. See `README.md`.
+//! Benchmarks the linearizability engine against two other checkers on the same histories. See `README.md`.
 
 mod porcupine;
 #[path = "../../linearizability/benches/linearizability/rows.rs"]
@@ -16,12 +16,12 @@ use duress_linearizability::search::Outcome;
 use duress_synth::registers;
 use nix::sys::resource::{Resource, setrlimit};
 
-/// What a checker may spend on one history.
+/// The time limit for one checker on one history.
 const TIME: Duration = Duration::from_secs(60);
 const ADDRESS_SPACE: u64 = 8 << 30;
 
-/// A peer that starts a thread for each key would need too many for more.
-const LONGEST: u32 = 1_000_000;
+/// Longer histories would need too many threads in a peer that starts one per key.
+const MAX_OPERATIONS: u32 = 1_000_000;
 
 const CHECKERS: [&str; 3] = ["duress", "porcupine-rs", "todc-utils"];
 
@@ -33,7 +33,8 @@ fn main() {
     let wanted = arguments.first().map_or("", String::as_str);
     println!("{:<44} {:<13} {:>11} {:>8} {:>9}  verdict", "history", "checker", "ms", "RSS MB", "ratio");
     let rows = rows::all();
-    for (name, _) in rows.iter().filter(|(name, options)| name.contains(wanted) && options.operations <= LONGEST) {
+    for (name, _) in rows.iter().filter(|(name, options)| name.contains(wanted) && options.operations <= MAX_OPERATIONS)
+    {
         let mut ours = None;
         for checker in CHECKERS {
             match in_a_process(name, checker) {
@@ -66,7 +67,7 @@ fn in_a_process(row: &str, checker: &str) -> Result<(f64, f64, String), String> 
     }
 }
 
-/// Waits for a child, which is killed if it takes too long. Whether it ended by itself.
+/// Waits for a child, and kills it at the time limit. Returns whether it exited on its own.
 fn ended(child: &mut Child) -> bool {
     // Generating the longest history takes some time, too.
     let start = Instant::now();
@@ -81,7 +82,7 @@ fn ended(child: &mut Child) -> bool {
     false
 }
 
-/// Checks one history with one checker, and prints what came of it.
+/// Checks one history with one checker, and prints the measurements.
 fn measure(row: &str, checker: &str) {
     setrlimit(Resource::RLIMIT_AS, ADDRESS_SPACE, ADDRESS_SPACE).expect("a limit may be lowered");
     let rows = rows::all();
@@ -92,7 +93,7 @@ fn measure(row: &str, checker: &str) {
         "porcupine-rs" => best(|| porcupine::input(&history), porcupine::is_linearizable),
         _ => best(|| todc::input(&history), todc::is_linearizable),
     };
-    let megabytes = most_memory().unwrap_or_default() / 1e6;
+    let megabytes = peak_memory().unwrap_or_default() / 1e6;
     println!("{} {megabytes} {}", time.as_secs_f64() * 1e3, if valid { "valid" } else { "invalid" });
 }
 
@@ -102,7 +103,7 @@ fn is_linearizable(history: &History) -> bool {
     answers.iter().all(|answer| matches!(answer.outcome, Outcome::Linearizable { .. }))
 }
 
-/// The best of a few times, and what was found.
+/// The best time of several runs, and the verdict.
 fn best<I>(input: impl Fn() -> I, check: impl Fn(I) -> bool) -> (Duration, bool) {
     let (mut best, mut total, mut valid) = (Duration::MAX, Duration::ZERO, false);
     for _ in 0..5 {
@@ -119,8 +120,8 @@ fn best<I>(input: impl Fn() -> I, check: impl Fn(I) -> bool) -> (Duration, bool)
     (best, valid)
 }
 
-/// The most memory that this process has had, in bytes.
-fn most_memory() -> Option<f64> {
+/// The peak resident memory of this process, in bytes.
+fn peak_memory() -> Option<f64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     line.split_whitespace().next()?.parse::<f64>().ok().map(|kib| kib * 1024.0)
@@ -135,7 +136,7 @@ fn by_key(history: &History) -> Vec<Vec<Operation>> {
     keys
 }
 
-/// What a register holds after an operation, if it may have been there.
+/// The register's value after an operation, or `None` if the operation is illegal.
 fn step(operation: &Operation, held: u32) -> Option<u32> {
     use duress_core::history::registers::{Action, PENDING};
     match operation.action {

@@ -1,11 +1,8 @@
-//! Tests that need a `main` of their own, run as the standard test harness would run them.
+//! Test support: the [`requires`] attribute, and a harness for single-threaded tests.
 //!
-//! Namespaces can only be entered by a process with one thread, so tests of real networks, mounts
-//! and sandboxes can't be libtest's. This runs them one after the other on the main thread, takes
-//! libtest's arguments (filter, `--exact`, `--list`, …) and prints as it does.
-//!
-//! What a machine lacks is said aloud, and its tests count as ignored; where `CI` is set they fail,
-//! so that nothing is skipped unseen. This crate knows nothing of what is tested.
+//! Only a single-threaded process can enter a user namespace, which rules out libtest. The harness runs tests in
+//! sequence on the main thread, with libtest's arguments and output. A test with a missing requirement is ignored, or
+//! fails if `CI` is set.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -26,7 +23,7 @@ impl Case {
         Case { name: name.into(), lacking: None, run: Box::new(run) }
     }
 
-    /// Says what this machine lacks for the test, if anything.
+    /// Sets the requirement that this machine lacks, if any.
     #[must_use]
     pub fn lacking(mut self, what: Option<String>) -> Case {
         self.lacking = what;
@@ -34,9 +31,8 @@ impl Case {
     }
 }
 
-/// Runs those of the named tests that the command line chooses. To be called by the main thread of
-/// a process that has no other. `usable` prepares what all of them need, and says what is lacking
-/// if it can't.
+/// Runs the tests that the command line selects. The process must have only its main thread. `usable` does the shared
+/// set-up, and returns the missing requirement on failure.
 pub fn run(tests: &[(&'static str, fn())], usable: impl FnOnce() -> Result<(), String>) -> ExitCode {
     let arguments = Arguments::from_args();
     // Also probe for `--list`, which is how nextest learns that a test is ignored.
@@ -52,12 +48,12 @@ pub fn run(tests: &[(&'static str, fn())], usable: impl FnOnce() -> Result<(), S
     conclude(arguments, required(), tests.iter().map(case).collect()).exit_code()
 }
 
-/// As [`run`], for tests of which each may lack something else.
+/// Like [`run`], with a separate requirement per test.
 pub fn run_cases(cases: Vec<Case>) -> ExitCode {
     conclude(Arguments::from_args(), required(), cases).exit_code()
 }
 
-/// Whether a machine that lacks something fails.
+/// Whether a missing requirement fails the test.
 fn required() -> bool {
     std::env::var_os("CI").is_some()
 }
@@ -97,7 +93,7 @@ mod tests {
     }
 
     fn counts(required: bool, filter: &[&str]) -> [u64; 4] {
-        // What fails here as it should is not to be read as a failure of the suite.
+        // Keep the expected failures out of the suite's output.
         let arguments = Arguments::from_iter(["test", "--logfile", "/dev/null"].iter().chain(filter));
         let ended = conclude(arguments, required, cases());
         [ended.num_passed, ended.num_failed, ended.num_ignored, ended.num_filtered_out]

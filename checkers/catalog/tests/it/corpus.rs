@@ -31,8 +31,8 @@ fn every_reader_survives_its_corpus() {
 /// Each model is also tried on what the readers found worth keeping.
 #[test]
 fn every_model_survives_the_corpus() {
-    assert!(play("models", entries::judged) >= 12);
+    assert!(play("models", entries::models) >= 12);
     for corpus in ["read", "edn", "json", "columns", "own"] {
-        play(corpus, entries::judged);
+        play(corpus, entries::models);
     }
 }

@@ -1,4 +1,4 @@
-//! `duress check`, `convert` and `generate` as a user meets them: exit codes, words, files.
+//! The exit codes, messages and files of `duress check`, `convert` and `generate`.
 
 use std::io::Write;
 use std::process::{Output, Stdio};
@@ -30,7 +30,7 @@ const STALE: &str = "\
 {:process 1, :type :ok, :f :read, :value 1}
 ";
 
-/// (arguments, input, exit code, words on standard output or error).
+/// Each case is (arguments, input, exit code, expected text).
 #[test]
 fn histories_are_judged_and_refused_in_words() {
     let fresh = STALE.replace(":value 1}\n", ":value 2}\n");
@@ -128,7 +128,7 @@ fn converting_keeps_verdicts_or_says_what_is_lost() {
     let log = root().join("harness/formats/tests/data/valid/etcd.log");
     let (edn, other) = (directory.path().join("h.edn"), directory.path().join("other.json"));
     let (log, edn, file) = (log.to_str().unwrap(), edn.to_str().unwrap(), other.to_str().unwrap());
-    // EDN has comments, and one says what JSON can't.
+    // EDN can state the history's conventions in a comment, which JSON cannot.
     assert!(run_with_input(&["convert", log, edn], b"").status.success());
     let [before, after] = [log, edn].map(|path| run_with_input(&["check", path], b"").status.code());
     assert_eq!(before, after);
@@ -170,7 +170,7 @@ fn generated_histories_are_judged_as_their_label_says() {
     }
 }
 
-/// Whatever way a long history takes, the same comes out. A page is wanted only of what was read with all its words.
+/// A long history has the same results with and without an HTML report.
 #[test]
 fn long_histories_are_judged_as_short_ones() {
     let folder = tempfile::tempdir().unwrap();
@@ -189,7 +189,7 @@ fn long_histories_are_judged_as_short_ones() {
         let said = |more: &[&str]| {
             let output = on(&[&["check", "--json", "--explain"], more].concat());
             let mut said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-            // How long it took, and with which words it was asked.
+            // Ignore timings.
             for (place, name) in [("/history", "read_seconds"), ("/models/0", "seconds")] {
                 said.pointer_mut(place).unwrap().as_object_mut().unwrap().remove(name).unwrap();
             }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::root;
 
-/// Workflows that are there to be copied have no key that their host doesn't know, and no step that does nothing.
+/// The example workflows use only known keys, and each step has an action or a command.
 #[test]
 fn workflows_fit_their_hosts() {
     let texts = json!({ "type": "object", "additionalProperties": { "type": ["string", "number", "boolean"] } });
@@ -34,7 +34,7 @@ fn workflows_fit_their_hosts() {
         json!({ "name": {}, "description": {}, "author": {}, "branding": {},
         "inputs": {}, "outputs": {}, "runs": known(&["using", "steps"], json!({ "using": { "const": "composite" }, "steps": steps })) }),
     );
-    // Everything beside these words is a job.
+    // Every other top-level key is a job.
     let script = json!({ "type": ["array", "string"] });
     let job = known(
         &[],

@@ -89,8 +89,8 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
         }
         let (code, text) = said(&["cleanup"], journal);
         assert_eq!((code, text.matches("is at work").count()), (Some(0), 2), "{text}");
-        // Both stand still first, so that neither sees the other one go. The keeper goes first: were it orphaned, the
-        // kernel would have it go on.
+        // Stop both first, so that neither notices the other's death. Kill the watchdog first, because the kernel would
+        // resume it if it were orphaned.
         let keeper = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", doomed.pid())).unwrap();
         let both = [keeper.trim().parse().unwrap(), doomed.0.id() as i32].map(Pid::from_raw);
         for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
@@ -168,7 +168,7 @@ fn what_is_not_ours_is_left_alone() {
             precious.exists() && text.contains("no control group") && text.contains("doesn't bear our name"),
             "{text}"
         );
-        // In a directory that others can write to, nothing is believed.
+        // A journal in a world-writable directory is not trusted.
         std::fs::set_permissions(&journal, std::os::unix::fs::PermissionsExt::from_mode(0o777)).unwrap();
         let (code, text) = said(&["cleanup"], parent.path());
         assert!(code == Some(254) && text.contains("open to others"), "{text}");

@@ -1,4 +1,4 @@
-//! `duress clock`: a skew that is held for a time ends, whoever is killed meanwhile.
+//! A temporary skew from `duress clock` ends even if the command or its watchdog is killed.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
@@ -39,8 +39,7 @@ fn finished(args: &[&str]) -> Output {
     duress(args).output().expect("duress runs")
 }
 
-/// Starts a skew of a minute and returns when it is in force: the process, and the one that it
-/// has hold the clocks.
+/// Starts a one-minute skew and waits until it is active. Returns the command's process and its watchdog.
 fn held(sleeper: &Sleeper) -> (Child, Pid) {
     let mut holding = duress(&["clock", &sleeper.pid(), "--jump", "1h", "--for", "60s"]);
     let holding = holding.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock");

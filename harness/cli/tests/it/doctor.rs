@@ -26,7 +26,7 @@ fn the_doctor_says_what_it_found_for_people_and_programs() {
             "{check}"
         );
     }
-    // Without a terminal: a line for each, and the old name is understood.
+    // Without a terminal there is one line per check. `preflight` is an alias.
     let output = run(&["preflight"]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(text.lines().filter(|line| !line.starts_with(' ')).count(), checks.len(), "{text}");

@@ -26,7 +26,7 @@ fn the_page_of_commands_is_what_they_say() {
     let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).filter(|name| !name.is_empty());
     let mut fresh = "# All commands\n\nWhat `duress help COMMAND` says of each.\n".to_owned();
     for name in names.filter(|name| *name != "help") {
-        // Lines end where their words do.
+        // Strip trailing whitespace.
         let text: Vec<String> = help(&[name]).lines().map(|line| line.trim_end().to_owned()).collect();
         fresh.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", text.join("\n").trim_end()));
     }
@@ -65,7 +65,7 @@ fn the_table_of_worlds_is_what_they_declare() {
     assert_fresh(&file, &written, docs::filled(&written, "worlds", &fresh).expect("the marks of the table"));
 }
 
-/// The systems whose nodes talk to each other when a client asks for something, and with which workload one does.
+/// The targets that have a message chart, each with the workload that produces it.
 const CHARTS: [(&str, &str); 16] = [
     ("paxos", "register"),
     ("primary-backup", "register"),

@@ -1,10 +1,10 @@
-//! Small histories of all kinds, and what `duress check` says of each: `histories/index.txt`.
+//! Checks the small histories listed in `histories/index.txt`.
 
 use std::path::Path;
 
 use crate::support::binary;
 
-/// One line of the index: what is expected, of which arguments.
+/// Runs one line of the index: exit code, arguments and expected text.
 fn is_as_expected(line: &str) -> Result<(), String> {
     let [code, arguments, words] = line.splitn(3, '|').map(str::trim).collect::<Vec<_>>()[..] else {
         return Err(format!("{line}: this is no line of the index"));

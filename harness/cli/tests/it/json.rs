@@ -1,4 +1,4 @@
-//! What `--json` prints is what `docs/schema/output.json` says, and nothing that it doesn't say.
+//! The output of `--json` matches `docs/schema/output.json`, with no undeclared fields.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,7 +11,7 @@ use crate::support::{SCHEMA, Workspace, assert_matches_schema, binary, root, sha
 fn run_json(folder: &Path, words: &[&str]) -> (Option<i32>, Value) {
     let mut command = binary();
     let output = command.args(words).current_dir(folder).stdin(Stdio::null()).output().unwrap();
-    // Either stream has one object; clocks say one for each process.
+    // Results go to standard output, and errors to standard error.
     let said = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
     (output.status.code(), serde_json::from_slice(said).unwrap_or_else(|e| panic!("{words:?}: {e}")))
 }
@@ -122,7 +122,7 @@ fn every_command_says_what_the_schema_says() {
     assert!(untried.is_empty(), "{untried:?}");
 }
 
-/// What a server says before it goes on.
+/// Validates the object that `serve` prints at start-up.
 fn served(runs: &str) -> String {
     let mut command = binary();
     let mut server =
@@ -175,8 +175,7 @@ fn cluster_commands_match_the_schema() {
     assert_eq!(seen, CLUSTER_COMMANDS);
 }
 
-/// Seven commits of a program; the fourth makes backups answer reads from their own copies, and one before it
-/// can't be built.
+/// Of seven commits, the fourth lowers the write quorum and the third does not build.
 #[requires("git")]
 #[test]
 fn the_commit_that_broke_it_is_found() {
@@ -198,7 +197,7 @@ fn the_commit_that_broke_it_is_found() {
         git(&["add", "."]);
         git(&["commit", "--quiet", "--allow-empty", "--message", &format!("change {number}")]);
     }
-    // What is tested is not among what is today's: it is made by the commit's own files.
+    // The build command generates the scenario from each commit's files.
     write("suite.yaml", "runs: [{scenario: made.yaml, hunt: 2s, seed: 1}]");
     write("made.yaml", &scenario(2));
     let build = ["--", "sh", "-c", "grep -q yes builds && cp program.yaml made.yaml"];

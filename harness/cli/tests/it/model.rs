@@ -86,7 +86,7 @@ fn what_makes_no_sense_is_a_usage_error() {
 fn the_explorer_answers() {
     let mut child =
         binary().args(["model", "primary-backup", "--explore", "0"]).stdout(Stdio::piped()).spawn().unwrap();
-    // Held open until the end: it goes on writing.
+    // Keep the pipe open, because the explorer keeps writing.
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
     stdout.read_line(&mut line).unwrap();
@@ -98,7 +98,7 @@ fn the_explorer_answers() {
     assert!(answer.as_ref().is_some_and(|answer| answer.contains("200 OK")), "{line}{answer:?}");
 }
 
-/// Asks as soon as somebody listens, for ten seconds at most.
+/// Sends a GET request, retrying for up to ten seconds until the server listens.
 fn get(addr: &str, path: &str) -> Option<String> {
     let deadline = std::time::Instant::now() + Duration::from_secs(10);
     while std::time::Instant::now() < deadline {

@@ -1,4 +1,4 @@
-//! What the binary says, and to whom: closed pipes, full disks, JSON, errors, the version.
+//! Output handling: closed pipes, full disks, JSON, errors and the version.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -65,7 +65,7 @@ fn every_json_says_what_made_it() {
     ] {
         let output = duress(args).output().unwrap();
         if args[0] == "check" {
-            // An error is one object as well, on the other side.
+            // An error is one JSON object on standard error.
             let error: Value = serde_json::from_slice(&output.stderr).unwrap();
             assert_eq!((output.status.code(), error["error"]["code"].as_u64()), (Some(255), Some(255)));
             assert!(output.stdout.is_empty() && error["error"]["message"].as_str().unwrap().contains("none.edn"));
@@ -114,7 +114,7 @@ fn wrong_command_lines_are_told_as_they_are_asked_for() {
     edited_findings_are_known(repro);
 }
 
-/// A file whose run is another one than was found is never valid, and says why it is.
+/// A repro whose trace differs is never valid, and the output gives the reason.
 fn edited_findings_are_known(repro: &str) {
     let replay = |file: &str| {
         let output = duress(&["replay", file, "--search", "200ms"]).output().unwrap();
@@ -125,7 +125,7 @@ fn edited_findings_are_known(repro: &str) {
     let text = std::fs::read_to_string(repro).unwrap();
     assert!(text.starts_with("# ") && text.contains("duress replay"), "{text}");
     let other = format!("{repro}.other.yaml");
-    // Every replica is asked: nothing can go wrong any more.
+    // Overlapping quorums remove the violation.
     let edited = text.replace("read_quorum: 1", "read_quorum: 2").replace("write_quorum: 1", "write_quorum: 2");
     assert_ne!(edited, text);
     std::fs::write(&other, edited).unwrap();

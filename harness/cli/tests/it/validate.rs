@@ -20,7 +20,7 @@ fn the_map_of_quorums_is_right() {
     }
 }
 
-/// What is known of these designs is what is measured of them.
+/// The measured classes match the known classes of these designs.
 #[test]
 fn configurations_stand_where_theory_puts_them() {
     let class = |settings: &[&str]| {

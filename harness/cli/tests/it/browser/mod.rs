@@ -1,4 +1,4 @@
-//! Pages in a real browser: they load without a complaint, and do what their keys and buttons say.
+//! The HTML pages load in a real browser without console errors, and their keys and buttons work.
 
 mod webdriver;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::support::{Running, binary};
 use webdriver::{Browser, ENTER};
 
-/// A run of a cluster that splits, with its report.
+/// Runs the split-brain example and returns its report.
 fn report(folder: &Path) -> PathBuf {
     let run = ["run", "examples/atc-split-brain.yaml", "--world", "sim", "--seed", "1", "--json", "--out"];
     let output = binary().args(run).arg(folder).output().unwrap();
@@ -36,7 +36,7 @@ fn a_report_is_used_by_keys() {
     look();
     browser.press('0');
     changes();
-    // The key puts the words into the box, not on the page.
+    // The key focuses the search box.
     browser.press('/');
     browser.write("#tools input", "write");
     browser.until("document.querySelector('#tools .count').textContent.includes(' found')");

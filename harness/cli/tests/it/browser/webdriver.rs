@@ -1,4 +1,4 @@
-//! A browser as a person uses it: by WebDriver (<https://www.w3.org/TR/webdriver2/>), with real keys and clicks.
+//! A minimal WebDriver client (<https://www.w3.org/TR/webdriver2/>), which sends real key presses and clicks.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-/// No answer takes longer.
+/// The timeout of each request and wait.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What an element is called in answers.
+/// The key of an element reference in responses.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// The Enter key.
 pub(crate) const ENTER: char = '\u{e007}';
 
-/// A browser with one page. It ends with this value, however the test does.
+/// A browser with one page. Dropping it ends the browser.
 pub(crate) struct Browser {
     driver: Child,
     address: SocketAddr,
@@ -34,7 +34,7 @@ impl Browser {
         let port = lines
             .find_map(|line| line.split("successfully on port ").nth(1)?.trim_end_matches('.').parse::<u16>().ok());
         let address = SocketAddr::from(([127, 0, 0, 1], port.expect("the driver's port")));
-        // Nobody reads on; the driver must not wait for that.
+        // Drain the driver's output so that it never blocks.
         std::thread::spawn(move || lines.for_each(drop));
         let profile = tempfile::tempdir().unwrap();
         let mut browser = Browser { driver, address, session: String::new(), _profile: profile };
@@ -54,7 +54,7 @@ impl Browser {
             "--window-size=1280,1000".into(),
             format!("--user-data-dir={}", self._profile.path().display()),
         ];
-        // It refuses to run as root otherwise; containers often do.
+        // Chromium refuses to run as root with its sandbox.
         if nix::unistd::geteuid().is_root() {
             args.push("--no-sandbox".into());
         }
@@ -65,7 +65,7 @@ impl Browser {
         self.session = format!("/session/{}", session["sessionId"].as_str().expect("a session"));
     }
 
-    /// One request, and the value that it is answered with.
+    /// Sends a request and returns the response's value.
     fn ask(&self, method: &str, path: &str, body: &Value) -> Value {
         self.try_ask(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"))
     }
@@ -81,7 +81,7 @@ impl Browser {
             body.len()
         );
         stream.write_all(request.as_bytes()).map_err(told)?;
-        // The driver may keep the connection open: its answer ends where its length says.
+        // The driver may keep the connection open, so read by Content-Length.
         let mut answer = BufReader::new(stream);
         let mut length = 0;
         loop {
@@ -108,12 +108,12 @@ impl Browser {
         self.ask("POST", &format!("{}{what}", self.session), body)
     }
 
-    /// Opens a page, and waits until it is there.
+    /// Opens a page and waits for it to load.
     pub(crate) fn open(&self, url: &str) {
         self.post("/url", &json!({ "url": url }));
     }
 
-    /// What an expression is in the page.
+    /// Evaluates a JavaScript expression in the page.
     pub(crate) fn value(&self, expression: &str) -> Value {
         self.post("/execute/sync", &json!({ "script": format!("return {expression};"), "args": [] }))
     }
@@ -153,7 +153,7 @@ impl Browser {
         self.post("/actions", &json!({ "actions": keys }));
     }
 
-    /// What the browser's console says.
+    /// The messages in the browser's console.
     pub(crate) fn complaints(&self) -> Vec<String> {
         let log = self.post("/se/log", &json!({ "type": "browser" }));
         log.as_array().expect("a log").iter().map(|entry| entry["message"].to_string()).collect()

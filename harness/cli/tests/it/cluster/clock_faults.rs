@@ -15,7 +15,7 @@ const EVERY_KIND: &str = "faults=[
     {at: 2s, lasts: 1s, clock-strobe: {who: n3, by: -200ms, every: 10ms}},
     {at: 3s, lasts: 1s, clock-rate: {who: c1, by: -500ppm, clocks: monotonic}}]";
 
-/// Runs it: what it printed and its history.
+/// Returns the run's exit code, output and history.
 fn every_kind() -> (Option<i32>, String, String) {
     let out = tempfile::tempdir().unwrap();
     let faults = EVERY_KIND.replace('\n', "");
@@ -33,7 +33,7 @@ fn every_fault_of_clocks_is_proven_and_a_restarted_node_is_skewed_again() {
     let _machine = share_machine();
     let (code, said, history) = every_kind();
     assert_eq!(code, Some(0), "{said}");
-    // The second jump comes on top of the first, which was made in an earlier life of the node.
+    // The second jump adds to the first, which was injected before the node restarted.
     let evidence = history.lines().find(|line| line.contains("evidence") && line.contains("59000.000 ms"));
     assert!(evidence.is_some_and(|line| line.contains("\"n1_wall_ahead_ms\":59000.0")), "{said}");
 }

@@ -1,5 +1,4 @@
-//! One suite of scripts for both worlds: what comes of each operation is what the script expects,
-//! in the simulator and on a real cluster. Where they differ, one of them is modelled wrongly.
+//! The same scripts run in the simulator and on real processes. A difference means that one of the two is wrong.
 
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -8,7 +7,7 @@ use duress_testkit::requires;
 
 use crate::support::{duress, finish, root, share_machine};
 
-/// So many clusters at a time: they are idle for the most part.
+/// The number of concurrent clusters, which are mostly idle.
 const AT_A_TIME: usize = 3;
 
 fn scripts() -> Vec<PathBuf> {
@@ -20,7 +19,7 @@ fn scripts() -> Vec<PathBuf> {
     files
 }
 
-/// Plays scripts, and says which did not do what they expect.
+/// Runs scripts and returns the failures.
 fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
     let out = tempfile::tempdir().unwrap();
     let queue = Mutex::new(files);
@@ -58,7 +57,6 @@ fn a_real_cluster_does_the_same() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// A script that expects what doesn't happen is told so, line by line.
 #[test]
 fn what_is_not_as_expected_is_told() {
     let out = tempfile::tempdir().unwrap();
@@ -75,7 +73,7 @@ fn what_is_not_as_expected_is_told() {
     assert!(said.contains("invalid is nothing, not linearizable") && !said.contains("read x"), "{said}");
 }
 
-/// However long it takes, as it may on a busy machine.
+/// No default fault is injected, however long the script runs.
 #[test]
 fn a_script_that_names_no_faults_meets_none() {
     let out = tempfile::tempdir().unwrap();

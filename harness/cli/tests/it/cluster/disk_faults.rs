@@ -1,5 +1,4 @@
-//! Faults of disks: what they must not do to a cluster that syncs, what they must do to one whose
-//! disks lie, and that a fault that was not carried out is noticed.
+//! A cluster that syncs survives disk faults, ignored syncs lose data, and faults without effect are detected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,7 +7,7 @@ use duress_testkit::requires;
 
 use crate::support::{duress, finish, real, root, share_machine, simulated};
 
-/// Every kind, some beside each other, and never on more than a minority.
+/// Every kind of disk fault. Some overlap, but never on more than a minority of nodes.
 const EVERY_KIND: &str = "
 target: {kind: paxos, nodes: 5}
 workload: {kind: register, concurrency: 6, rate: 300}

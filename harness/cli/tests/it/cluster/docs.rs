@@ -12,7 +12,7 @@ use duress_testkit::requires;
 
 use crate::support::{BINARY, NO_DOCKER, Workspace, printed, retry, root, share_machine};
 
-/// What builds or tests the tree itself: CI does nothing else.
+/// Commands that build or test the project, which this test does not run.
 const BUILD: &[&str] = &[
     "cargo nextest",
     "cargo install",
@@ -23,7 +23,7 @@ const BUILD: &[&str] = &[
     "duress suite suite.yaml --bisect",
 ];
 
-/// What stands for something of the reader's, or takes longer than a test should; and what is carried out instead.
+/// Substitutions for placeholders and for commands that would take too long.
 const INSTEAD: &[(&str, &str)] = &[
     ("duress compare", "duress compare --runs 2"),
     (" --time 10s", ""),
@@ -50,7 +50,7 @@ const INSTEAD: &[(&str, &str)] = &[
     ("run mine/kv.yaml", "run --time 10s --rate 50 --seed 1 mine/kv.yaml"),
 ];
 
-/// What must be there before a page's commands: files of its reader.
+/// A script that creates the input files that a page assumes.
 fn prepared(page: &str) -> &'static str {
     match page {
         "README.md" | "docs/transactions.md" => "duress generate --model list-append --ops 200 --seed 1 -o history.edn",
@@ -95,7 +95,7 @@ fn prepared(page: &str) -> &'static str {
     }
 }
 
-/// A command as it is shown, and what is shown of its output.
+/// A documented command and its documented output.
 struct Shown {
     command: String,
     output: Vec<String>,
@@ -137,7 +137,7 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// The beginning of a line up to the first number: real clusters never count the same twice.
+/// The prefix of a line before its first number, since counts vary between real runs.
 fn stable(line: &str) -> &str {
     line[..line.find(|c: char| c.is_ascii_digit()).unwrap_or(line.len())].split("...").next().unwrap_or_default().trim()
 }

@@ -1,4 +1,4 @@
-//! Somebody else's programs as a target: the example that is shipped, and what goes wrong with others.
+//! External programs as targets: the bundled example, and failure handling.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ fn local_reads_of_the_python_store_are_stale() {
         .invalid("linearizable");
 }
 
-/// A scenario of nodes in shell, whose client says yes to everything.
+/// A scenario of shell nodes, with a client that acknowledges every operation.
 fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
     let answer = r#"while read -r q; do echo "{\"type\": \"ok\", \"value\": null}"; done"#;
     let client = format!("  client:\n    command: [sh, -c, '{answer}']\n");
@@ -33,7 +33,7 @@ fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
     path
 }
 
-/// What a run of it says, and its exit code.
+/// Returns the run's exit code and output.
 fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
     let args = ["run", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
     let output = finish(duress(&args));
@@ -56,7 +56,7 @@ fn a_node_that_ends_by_itself_is_a_finding_unless_that_is_expected() {
     assert_eq!(code, Some(0), "{said}");
 }
 
-/// Nodes that clients don't ask: they have names of their own, and can be hit by them.
+/// Nodes in a non-serving group have their own names, and faults can select them.
 #[requires("userns")]
 #[test]
 fn further_nodes_have_groups() {
@@ -79,7 +79,7 @@ fn further_nodes_have_groups() {
     assert_eq!(lives, 2, "{}", log("store2"));
 }
 
-/// One that is asked to end may do what it has to do before.
+/// A node that receives the stop signal has time to shut down.
 #[requires("userns")]
 #[test]
 fn nodes_are_asked_to_end_and_killed_only_if_they_do_not() {
@@ -116,7 +116,7 @@ fn a_node_that_does_not_come_up_says_why() {
     ] {
         let (code, said) = run(&scenario(folder.path(), node, more), folder.path());
         assert_eq!(code, Some(254), "{said}");
-        // What the harness says is in its log, which the user is shown the way to.
+        // Details are in the harness's log, whose path the error gives.
         let log = std::fs::read_to_string(folder.path().join("shell/latest/duress.log")).unwrap_or_default();
         assert!(words.iter().all(|word| said.contains(word) || log.contains(word)), "{said}\n{log}");
     }

@@ -1,5 +1,5 @@
-//! Every kind of fault, on a real cluster: that it is proven when it is done, and found out when it
-//! is only claimed. A kind that is added must be added here.
+//! Every fault kind is verified on a real cluster, and fails verification when its injector is disabled. A new kind
+//! must be added here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         Kind::SyncLies => "sync-lies: n2",
         Kind::BitFlip => "bit-flip: n3",
         Kind::ReadError => "read-error: n1",
-        // This cluster doesn't stand liars: it is told to lie, and has no time to.
+        // The target does not tolerate Byzantine nodes, so the share is too small to take effect.
         Kind::Byzantine => "byzantine: {who: n2, share: 0.01%}",
         Kind::Adversary => "adversary: {who: n1, by: 5ms}",
     }
@@ -52,8 +52,7 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
 const EVERY: u64 = 800;
 const LASTS: u64 = 300;
 
-/// Runs a fault of each kind, one after the other: the exit code, what was said, and for each kind
-/// the evidence of its start and end, in the history's words.
+/// Injects one fault of each kind in sequence. Returns the exit code, the output and each kind's evidence.
 fn one_after_the_other(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, BTreeMap<Kind, Vec<String>>) {
     let out = tempfile::tempdir().unwrap();
     let fault = |(at, kind): (usize, &Kind)| {
@@ -94,7 +93,7 @@ fn a_fault_of_any_kind_that_is_only_claimed_is_found_out() {
     for kind in kinds {
         let found = &evidence[&kind];
         assert!(found[0].contains("\"proven\":false"), "{kind} was not done, and yet: {}", found[0]);
-        // Because nothing was to be seen of it, and not because it was not tried.
+        // Verification must fail because no effect was measured, not because the fault was skipped.
         assert!(!found[0].contains("not injected") && !found[0].contains("before: the"), "{kind}: {}", found[0]);
     }
 }

@@ -9,12 +9,11 @@ use nix::sys::signal::Signal;
 
 use crate::support::{BINARY, duress, eventually, finish, kill, marked, reap, root, share_machine, start};
 
-/// A run that somebody has stopped by these signals, one after the other, once it was under way: how it
-/// ended, what it said, and where it is kept.
+/// Sends signals to a run in progress. Returns its exit code, output and directory.
 fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) {
     let mark = format!("DURESS_TEST_MARK=interrupt-{}-{signals:?}", std::process::id());
     let (name, value) = mark.split_once('=').unwrap();
-    // Whoever runs the tests may have had SIGHUP ignored, as nohup(1) does; then runs would ignore it, too.
+    // Reset SIGHUP, which the run would otherwise inherit as ignored under nohup(1).
     let mut command = std::process::Command::new("env");
     command.args(["--default-signal=HUP", BINARY, "run", "--time", "60s", "--rate", "500", "--nodes", "3", "--out"]);
     let mut child = start(
@@ -50,10 +49,10 @@ fn what_was_cut_short_is_unknown_whoever_did_it() {
         let out = tempfile::tempdir().unwrap();
         let (code, said, run) = stopped_by(out.path(), signals);
         assert_eq!(code, Some(2), "{signals:?}: {said}");
-        // A second signal may come while the run is judged, and then there is no verdict at all.
+        // A second signal can interrupt the check, and then no verdict is printed.
         let told = said.contains("UNKNOWN") && said.contains("cut short");
         assert!((told || signals.len() > 1) && !said.contains("VALID:"), "{signals:?}: {said}");
-        // And so it stays, whatever it is judged by.
+        // The stored run stays unknown under any checker.
         for more in [&[][..], &["--model", "register"]] {
             let check = duress(&[&["check", run.to_str().unwrap()], more].concat());
             let check = finish(check);
@@ -72,7 +71,7 @@ fn a_closed_terminal_ends_a_run_like_ctrl_c() {
         "exec env --default-signal=HUP {binary} run --time 60s --rate 500 --nodes 3 --out {}",
         out.path().display()
     );
-    // script(1) is the terminal: when it is killed, nobody is there any more.
+    // Killing script(1) closes the terminal.
     let mut terminal = std::process::Command::new("script");
     let terminal = terminal.args(["--quiet", "--command", &command, "/dev/null"]).current_dir(root());
     let mut terminal = start(terminal.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()));

@@ -95,7 +95,7 @@ fn a_short_partition_loses_one_run_of_messages() {
     assert!(gaps[0] <= (times[1] - times[0]) / 10_000_000 + 40, "{gaps:?} lost between {times:?}");
 }
 
-/// The same node serves each of that tool's workloads as it should, and as it shouldn't.
+/// One node program implements each workload, with a correct and a broken mode.
 #[requires("userns", "python3")]
 #[test]
 fn maelstrom_s_command_line_works_for_all_its_workloads() {
@@ -119,7 +119,7 @@ fn maelstrom_s_command_line_works_for_all_its_workloads() {
             assert_eq!(output.status.code(), Some(code), "{workload} {alone:?}: {said}");
         }
     }
-    // A service that promises little is taken at its word.
+    // The sequentially consistent service really returns stale values.
     for (hasty, code) in [(&[][..], 0), (&["hasty"][..], 1)] {
         let output = test("g-counter", "counter.py", hasty);
         let said = String::from_utf8_lossy(&output.stdout);

@@ -1,5 +1,4 @@
-//! Faults of links on real clusters: each is proven and captured, and none makes the bundled cluster
-//! break a promise.
+//! Network faults on real clusters are verified and captured, and the bundled cluster survives them.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -65,7 +64,7 @@ fn every_fault_of_links_is_proven_and_captured() {
     read_capture(&run.join("capture.pcapng"));
 }
 
-/// What the capture must tell: the faults, and what became of frames.
+/// Asserts that the capture's comments show the faults and their effects on frames.
 fn read_capture(path: &Path) {
     let mut reader = Command::new("tshark");
     reader.arg("-r").arg(path).args(["-Y", "frame.comment", "-T", "fields", "-e", "frame.comment"]);
@@ -91,7 +90,7 @@ fn read_capture(path: &Path) {
     }
 }
 
-/// Keeps the thread that carries a run's frames from the processor for so long, as a busy machine may.
+/// Stalls the fabric's thread for `time`, as a busy machine might.
 fn hold_up_the_fabric(run: u32, time: Duration) {
     let threads = |(pid, _)| std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let is_fabric = |thread: &std::fs::DirEntry| {

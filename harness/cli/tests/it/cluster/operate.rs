@@ -1,4 +1,4 @@
-//! Clusters that stay up, used as their operators do.
+//! The commands that operate long-running clusters.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::support::{
     BINARY, assert_verdict, binary, eventually, finish, kill, marked, retry, root, share_machine, stored_results,
 };
 
-/// An operator's desk: commands run here, and know the clusters of this one only.
+/// A working directory with a private registry of clusters.
 struct Desk(tempfile::TempDir);
 
 impl Desk {
@@ -53,7 +53,7 @@ impl Desk {
 }
 
 impl Drop for Desk {
-    /// Whatever a failed test leaves up goes down.
+    /// Stops any cluster that a failed test left running.
     fn drop(&mut self) {
         let _ = self.command(&["down", "--all"]).stdout(Stdio::null()).stderr(Stdio::null()).status();
     }
@@ -81,7 +81,7 @@ fn a_drill_becomes_a_scenario() {
     assert!(desk.says(&["heal", "--all"]).contains("it serves"));
     desk.says(&["kill", "n2"]);
     assert_eq!(desk.json(&["status"])["look"]["nodes"][1]["state"], "gone");
-    // However short the faults are, something is asked under one: the verdict needs that, whatever the answer is.
+    // The verdict needs at least one operation during a fault, whatever its outcome.
     desk.ends(&["kv", "get", "x"]);
     desk.says(&["restart", "n2"]);
     assert_eq!(desk.json(&["status"])["look"]["nodes"][1]["state"], "running");
@@ -89,7 +89,7 @@ fn a_drill_becomes_a_scenario() {
     assert_eq!(desk.ends(&["lock", "acquire", "l", "--as", "another"]).0, Some(1), "it is held");
     desk.says(&["lock", "release", "l", &token]);
     assert_eq!(desk.ends(&["exec", "n1", "--", "sh", "-c", "exit 3"]).0, Some(3));
-    // A program ends with who has it run, or with the cluster.
+    // A program from `exec` ends with its caller or with the cluster.
     let clock = desk.0.path().join("clock");
     let ticks = format!("while sleep 0.1; do date +%N > {}; done", clock.display());
     let mut asker = desk.command(&["exec", "n1", "--", "sh", "-c", &ticks]).stdout(Stdio::null()).spawn().unwrap();
@@ -126,7 +126,7 @@ fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
     let desk = Desk::new();
     desk.says(&["up", "-d", "--nodes", "3", "--set", "workload.concurrency=10"]);
     let history = desk.0.path().join("duress-runs/paxos-register/latest/history.jsonl");
-    // Each process keeps to a client host and a node, and takes both in turn: ten of them make all six pairs.
+    // Processes are assigned to client hosts and nodes round-robin, so ten cover all six pairs.
     let pairs = || {
         let text = std::fs::read_to_string(&history).unwrap();
         let events = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -143,7 +143,7 @@ fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
 fn what_is_asked_by_hand_and_the_workload_are_judged_each_as_what_they_are() {
     let _machine = share_machine();
     let desk = Desk::new();
-    // A counter's reads are no register's.
+    // Register operations are refused under the counter workload.
     desk.says(&["up", "-d", "--nodes", "1", "--workload", "counter"]);
     desk.says(&["load", "start", "--rate", "200"]);
     let (code, refused) = desk.ends(&["kv", "get", "x"]);
@@ -162,10 +162,10 @@ fn what_is_asked_by_hand_and_the_workload_are_judged_each_as_what_they_are() {
     desk.assert_verdict("paxos-register", "linearizable", "valid");
 }
 
-/// What is said of a cluster that failed.
+/// The status message of a failed cluster.
 const FAILED: &str = "its run could not be carried out";
 
-/// Has a cluster kept in the background and used, and then fail.
+/// Starts a detached cluster, calls `used`, and then kills the cluster.
 fn fails(desk: &Desk, options: &[&str], used: impl FnOnce()) {
     let mark = format!("DURESS_TEST_FAILS={}", desk.0.path().display());
     let (name, value) = mark.split_once('=').unwrap();
@@ -173,7 +173,7 @@ fn fails(desk: &Desk, options: &[&str], used: impl FnOnce()) {
     up.env(name, value);
     assert!(finish(up).status.success());
     used();
-    // All but the keeper, who is left to judge what there is.
+    // Spare the daemon, which checks the partial history.
     for id in marked(&mark) {
         let words = std::fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
         if words.split(|byte| *byte == 0).nth(1) != Some(b"keep") {
@@ -222,7 +222,7 @@ fn a_promise_that_was_broken_before_a_cluster_failed_is_told() {
     assert!(code == Some(1) && down.contains("INVALID") && down.contains(FAILED), "{down}");
 }
 
-/// How often the keeper is killed at some moment.
+/// The number of times that the daemon is killed.
 const KILLS: u64 = 12;
 
 #[requires("userns")]
@@ -235,7 +235,7 @@ fn nothing_is_left_when_the_keeper_is_killed() {
     for round in 0..KILLS {
         let mut up = desk.command(&["up", "--nodes", "3", "--name", "k"]);
         let mut keeper = up.env(name, value).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        // While it comes up, while it serves, and while it is harmed.
+        // The kills cover start-up, normal operation and active faults.
         std::thread::sleep(Duration::from_millis(round * 37));
         if round % 3 == 2 {
             let _ = desk.ends(&["fault", "add", "pause", "n1"]);
@@ -256,7 +256,7 @@ fn nothing_is_left_when_the_keeper_is_killed() {
 fn nobody_else_can_reach_a_cluster() {
     let _machine = share_machine();
     let desk = Desk::new();
-    // The directory that holds the list may be open: the list itself must not be.
+    // The registry must be private even if its parent directory is not.
     std::fs::set_permissions(desk.0.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
     desk.says(&["up", "-d", "--nodes", "1"]);
     let socket = desk.0.path().join("duress/clusters/paxos-register.sock");
@@ -268,7 +268,7 @@ fn nobody_else_can_reach_a_cluster() {
     };
     let folder = socket.parent().unwrap();
     assert!(reach(0, folder) && !reach(65_534, folder) && !reach(65_534, &socket));
-    // Nor what is asked of it.
+    // The run directory is private too.
     let (runs, run) = (desk.0.path().join("duress-runs"), "duress-runs/paxos-register/latest/");
     assert!(reach(65_534, &runs) && !reach(65_534, &desk.0.path().join(run)));
     desk.says(&["down"]);

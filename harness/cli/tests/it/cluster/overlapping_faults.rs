@@ -4,7 +4,7 @@ use duress_testkit::requires;
 
 use crate::support::{duress, finish, printed, share_machine};
 
-/// A run of three nodes under these faults, which must be valid: its history.
+/// Runs three nodes under these faults, asserts a valid verdict, and returns the history.
 pub(super) fn valid(time: &str, rate: &str, faults: &str) -> String {
     let out = tempfile::tempdir().unwrap();
     let faults = format!("faults=[{}]", faults.replace('\n', ""));

@@ -4,7 +4,7 @@ use duress_testkit::requires;
 
 use crate::support::{duress, finish, printed, share_machine};
 
-/// A split brain whose line is cut for seconds shows in reality as well, nearly always.
+/// A partition of several seconds almost always reproduces the split brain on real processes.
 #[requires("userns")]
 #[test]
 fn a_split_brain_found_by_a_hunt_shows_in_reality() {

@@ -3,7 +3,7 @@
 use super::{clean, found, hunt, run_into};
 use crate::support::printed;
 
-/// What rests on clocks is found by skewed ones, shrunk to them, and stands them where it doesn't.
+/// Clock-dependent configurations fail under clock faults, and their safe variants pass.
 #[test]
 fn clock_findings_are_kept_and_replayed() {
     for (scenario, property, harmless) in [

@@ -44,7 +44,7 @@ fn found(args: &[&str]) -> serde_json::Value {
         let output = run_into(&["replay", repro.to_str().unwrap(), "--trace"], out.path());
         let said = printed(&output);
         assert!(said.contains("repeated exactly") && said.contains("seconds") && said.contains("1. At "), "{said}");
-        // Another version of the code gives another hash, which has to be said loudly.
+        // A changed trace hash must be reported.
         let changed = std::fs::read_to_string(&repro).unwrap();
         let hash = finding["trace_hash"].as_str().unwrap();
         let other = out.path().join("other.repro.yaml");
@@ -76,8 +76,8 @@ fn a_stale_read_is_found_shrunk_and_replayed() {
     assert_eq!(results["findings"][0]["property"], "linearizable");
 }
 
-/// It takes fifty writes until the snapshot is due that the bug needs. No single one of them can be left out; but
-/// with snapshots that come sooner a few do.
+/// The bug needs a snapshot, which takes fifty writes by default. Shrinking must lower the snapshot threshold to remove
+/// them.
 #[test]
 fn what_needs_a_long_run_is_found_again_in_a_short_one() {
     let args = ["examples/bugs/paxos-power-cuts.yaml", "--bug", "acceptor-forgets-after-snapshot"];
@@ -95,10 +95,8 @@ fn safe_settings_are_clean() {
     clean(&["examples/quorum-r2w2.yaml", "--seed", "1", "--seeds", "150"]);
 }
 
-/// A backup once dropped, with a snapshot's coming, what it had acknowledged behind it: one run in some
-/// tens of thousands. What keeps it is tested in duress-kv's scripted snapshot tests, whatever a
-/// seed comes to mean.
-/// The first seed found it, and draws another run by now. That the second still shows it is seen with the bug put back.
+/// A backup must keep the acknowledged entries that follow an installed snapshot. The second seed exercises this, as
+/// the planted bug shows. The scripted snapshot tests of duress-kv cover it independently of seeds.
 #[test]
 fn a_seed_that_lost_a_write_is_clean() {
     clean(&["examples/bugs/vote.yaml", "--seed", "18785", "--seeds", "1"]);
@@ -108,19 +106,19 @@ fn a_seed_that_lost_a_write_is_clean() {
     assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 15, "{results:#}");
 }
 
-/// A lease that was renewed by a leader whose clock was behind ran out 1.6 ms early by that of the next one.
+/// A lease renewed by a leader with a slow clock must not expire early under the next leader.
 #[test]
 fn a_seed_that_granted_a_lock_twice_is_clean() {
     clean(&["examples/bugs/paxos-locks.yaml", "--seed", "183485", "--seeds", "1"]);
 }
 
-/// It holds no copy of the set: one run in forty was invalid when a last read was expected of it.
+/// The oracle holds no copy of the set, so no final read is expected from it.
 #[test]
 fn an_oracle_is_no_replica() {
     clean(&["examples/bugs/safe-oracle.yaml", "--workload", "set", "--seed", "1", "--seeds", "200"]);
 }
 
-/// A holder uses the resource a hundred times, and who is refused asks as often.
+/// Lock histories have hundreds of accesses and failed acquisitions before shrinking.
 #[test]
 fn findings_of_locks_are_short() {
     for bug in ["fencing-token-reused", "lock-released-by-stale-holder", "lease-renewed-after-expiry"] {
@@ -130,7 +128,7 @@ fn findings_of_locks_are_short() {
     }
 }
 
-/// Connections that stall, because packets are lost, have nodes shut each other off again and again.
+/// Packet loss stalls connections, which makes the nodes fence each other repeatedly.
 #[test]
 fn nodes_that_go_on_shutting_each_other_off_are_no_finding() {
     for seed in ["53342", "77626"] {
@@ -173,7 +171,7 @@ fn lock_and_set_findings_are_kept_and_replayed() {
     assert_eq!(results["findings"][0]["class"], "bug");
 }
 
-/// Two primaries lose and repeat what each workload counts on; a majority vote keeps it.
+/// Every workload detects two primaries, and passes with a majority vote.
 #[test]
 fn every_workload_finds_a_split_brain() {
     for (workload, property) in [
@@ -202,7 +200,7 @@ fn a_job_that_is_done_twice_is_found_shrunk_and_replayed() {
     clean(&["examples/jobs-twice.yaml", "--bug", "none", "--seed", "1", "--seeds", "60"]);
 }
 
-/// Other judges than the workload's own, in a hunt and in what it keeps.
+/// `--checkers` applies to the hunt and to its repro.
 #[test]
 fn a_hunt_judges_by_what_it_is_told() {
     let asked = ["examples/atc-split-brain.yaml", "--checkers", "session", "--keep-going"];
@@ -274,7 +272,7 @@ fn an_interrupt_ends_a_hunt_with_what_it_found() {
         let mut child = Running(command.spawn().unwrap());
         let scenario = out.path().join(format!("{scenario}-hunt/latest/scenario.yaml"));
         eventually(TIMEOUT, || scenario.exists(), |exists| *exists);
-        // It listens before it makes its directory, and would not be over for minutes.
+        // The signal handler is installed before the directory is created.
         let pid = nix::unistd::Pid::from_raw(child.0.id().try_into().unwrap());
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
         let mut json = String::new();

@@ -2,7 +2,6 @@
 
 use super::{clean, found};
 
-/// A target that is no key-value store: found, shrunk and replayed like the others.
 #[test]
 fn a_ring_with_two_holders_is_found_shrunk_and_replayed() {
     let results = found(&["examples/ring-pause.yaml", "--seed", "1", "--seeds", "100"]);
@@ -18,7 +17,7 @@ fn a_ring_with_two_holders_is_found_shrunk_and_replayed() {
     assert_eq!(forgets["findings"][0]["property"], "mutual-exclusion", "{forgets}");
 }
 
-/// Whoever is elected without a majority is not the only one; which algorithm elects it is no matter.
+/// Both the bully and the ring algorithm need a majority.
 #[test]
 fn elections_without_a_majority_have_two_winners() {
     for by in ["target.by=bully", "target.by=ring"] {
@@ -31,7 +30,6 @@ fn elections_without_a_majority_have_two_winners() {
     }
 }
 
-/// Systems that are taught, as they hold and as they break.
 #[test]
 fn agreement_is_broken_by_what_it_rests_on_alone() {
     let seeds = ["--seed", "1", "--seeds", "300"];
@@ -49,7 +47,7 @@ fn agreement_is_broken_by_what_it_rests_on_alone() {
     let early = [&["examples/pbft.yaml"][..], &seeds, &["--set", "target.commit=false"]].concat();
     found(&[&early[..], &["--set", "faults=[partition,crash,pause]"]].concat());
     clean(&[&["examples/ben-or.yaml"][..], &seeds].concat());
-    // Who was never made for liars has one decide for all.
+    // One Byzantine node breaks a protocol that tolerates only crashes.
     clean(&[&["examples/liar.yaml"][..], &seeds].concat());
     let trusting = ["--target", "synod", "--faults", "byzantine"];
     let results = found(&[&trusting[..], &seeds].concat());
@@ -61,7 +59,7 @@ fn agreement_is_broken_by_what_it_rests_on_alone() {
     }
 }
 
-/// Nobody may undo what it has promised.
+/// A participant must not abort after voting to commit.
 #[test]
 fn a_transfer_by_halves_is_found() {
     let asked = ["examples/commit-in-doubt.yaml", "--seed", "1", "--seeds", "300"];
@@ -69,7 +67,7 @@ fn a_transfer_by_halves_is_found() {
     let results = found(&[&asked[..], &["--set", "target.unilateral=true"]].concat());
     let property = results["findings"][0]["property"].as_str().unwrap();
     assert!(property.starts_with("bank"), "{property}");
-    // With a third phase nobody waits for the dead; those who are only cut off decide for themselves.
+    // Three-phase commit survives crashes, but partitioned nodes decide inconsistently.
     let third = ["examples/commit-three-phases.yaml", "--seed", "1", "--seeds", "300"];
     clean(&third);
     let cut = [&third[..], &["--set", "faults=[partition]"]].concat();
@@ -77,7 +75,7 @@ fn a_transfer_by_halves_is_found() {
     let property = results["findings"][0]["property"].as_str().unwrap();
     assert!(property.starts_with("bank"), "{property}");
     clean(&[&cut[..], &["--set", "target.three_phases=false"]].concat());
-    // With a consensus on each promise nobody waits for either, unless it is forgotten.
+    // Paxos Commit survives both, provided that its state is durable.
     let paxos = ["examples/paxos-commit.yaml", "--seed", "1", "--seeds", "300"];
     clean(&paxos);
     let results = found(&[&paxos[..], &["--set", "target.durable=false"]].concat());

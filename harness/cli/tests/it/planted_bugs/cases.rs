@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use duress_kv::bugs::{Bug, Mode};
 
-/// In which scenario of `examples/bugs/` a bug of a mode shows.
+/// A planted bug, and the scenario in `examples/bugs/` that finds it.
 pub(crate) struct Row {
     pub(crate) bug: Bug,
     pub(crate) mode: Mode,
     pub(crate) scenario: &'static str,
-    /// It is found within so many, whichever is the first. None: it takes too long for a test.
+    /// The number of seeds that suffices from any starting seed. `None` if the hunt is too slow for a test.
     pub(crate) seeds: Option<u64>,
 }
 
@@ -17,7 +17,7 @@ const fn row(bug: Bug, mode: Mode, scenario: &'static str, seeds: u64) -> Row {
     Row { bug, mode, scenario, seeds: if seeds == 0 { None } else { Some(seeds) } }
 }
 
-/// At least twice what the slowest of the measured hunts took; 0: only measured.
+/// Each limit is at least twice the slowest measured hunt. 0 excludes the row from the test.
 pub(crate) const ROWS: &[Row] = &[
     row(Bug::AckBeforeDurable, Mode::Paxos, "paxos-power-cuts", 500),
     row(Bug::AckBeforeDurable, Mode::PrimaryBackup, "vote-power-cuts", 1000),

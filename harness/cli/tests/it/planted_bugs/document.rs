@@ -45,7 +45,7 @@ fn numbers(value: &Value) -> Vec<f64> {
     numbers
 }
 
-/// The value in the middle, or between the two in the middle.
+/// The median.
 fn median(sorted: &[f64]) -> Option<f64> {
     let middle = sorted.len().checked_sub(1)?;
     Some((sorted[middle / 2] + sorted[sorted.len() / 2]) / 2.0)
@@ -92,7 +92,7 @@ fn detection(text: &mut String, data: &Value) {
     }
 }
 
-/// In how many runs of a twin something was judged and nothing found.
+/// The number of clean runs of a scenario without its bug.
 fn clean(twin: &Value) -> Option<f64> {
     let [runs, failed, unknown] = ["runs", "failed", "unknown"].map(|what| twin[what].as_f64());
     Some(runs? - failed? - unknown?)

@@ -5,8 +5,7 @@ use serde_json::Value;
 
 use crate::support::binary;
 
-/// What a hunt of a scenario of `examples/bugs/` finds in at most so many seeds from `seed` on, with
-/// a bug or without.
+/// Hunts a scenario of `examples/bugs/`, with or without a bug, starting at `seed`.
 pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, options: &[&str]) -> Value {
     let out = tempfile::tempdir().expect("a temporary folder can be made");
     let mut command = binary();
@@ -26,13 +25,13 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     results
 }
 
-/// Without the bug the same case is no violation: else the hunt or the shrinker has made one up.
+/// The shrunk case must pass without the bug. Otherwise the violation is an artifact.
 fn needs(bug: Bug, finding: &Value) {
     let file = finding["repro"].as_str().expect("every finding has a file");
     let (with, planted) = (std::fs::read_to_string(file).expect("it can be read"), format!("bug: {}", bug.name()));
     assert!(with.contains(&planted), "{with}");
     std::fs::write(file, with.replace(&planted, "bug: none")).expect("it can be written");
     let output = binary().args(["replay", file]).output().expect("duress starts");
-    // 2: it is not the run that was found, and violates nothing.
+    // Exit code 2: the trace differs, and there is no violation.
     assert_eq!(output.status.code(), Some(2), "{}\n{with}", String::from_utf8_lossy(&output.stdout));
 }

@@ -1,5 +1,4 @@
-//! How soon each bug is found, and that its twin is clean in many more runs: measured, and kept as
-//! data.
+//! Measures how soon each bug is found and how many runs are clean without it, and stores the data.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +8,15 @@ use super::cases::{ROWS, Row, scenarios};
 use super::hunt::hunt;
 use crate::support::root;
 
-/// From so many first seeds each bug is hunted.
+/// The number of starting seeds per bug.
 const STARTS: u64 = 10;
-/// The first seeds are this far from each other.
+/// The distance between starting seeds.
 pub(crate) const APART: u64 = 10_000_000;
-/// No hunt has more runs.
+/// The run limit of a hunt.
 const MOST: u64 = 200_000;
-/// No hunt is longer.
+/// The time limit of a hunt.
 const LONGEST: &str = "60s";
-/// So many more runs of each twin are judged each time: what is rare takes many.
+/// The number of bug-free runs that each measurement adds.
 const TWIN: u64 = 10_000;
 
 const FILE: &str = "docs/bugs-detected.json";
@@ -27,7 +26,7 @@ pub(crate) fn name(row: &Row) -> String {
     format!("{} in {}", row.bug, row.mode)
 }
 
-/// What was measured.
+/// The stored measurements.
 pub(crate) fn stored() -> Value {
     let text = std::fs::read_to_string(root().join(FILE)).unwrap_or_else(|e| panic!("{FILE}: {e}"));
     serde_json::from_str(&text).unwrap_or_else(|e| panic!("{FILE}: {e}"))
@@ -42,7 +41,7 @@ fn store(section: &str, name: &str, value: Value) {
     std::fs::write(&path, text + "\n").unwrap_or_else(|e| panic!("{FILE}: {e}"));
 }
 
-/// Only what has this in its name is measured, if it is set.
+/// Applies the name filter in `MEASURE`, if it is set.
 fn asked(name: &str) -> bool {
     std::env::var("MEASURE").map_or(true, |wanted| name.contains(&wanted))
 }
@@ -63,7 +62,7 @@ fn measure_how_soon_bugs_are_found() {
             seeds.push(finding.and_then(|finding| finding["seed"].as_u64()).map(|seed| seed - base + 1));
             seconds.push(finding.and_then(|_| results["elapsed_s"].as_f64()));
         }
-        // Nothing (null) where a hunt found nothing.
+        // Null stands for a hunt without a finding.
         let entry = json!({ "seeds": seeds, "seconds": seconds });
         println!("{}: {entry}", name(row));
         store("found", &name(row), entry);
@@ -87,7 +86,7 @@ fn measure_how_small_findings_become() {
     }
 }
 
-/// Adds to what was judged before, from the next seed on.
+/// Continues from the seed after the last measured one.
 #[test]
 #[ignore = "takes some minutes"]
 fn measure_that_twins_are_clean() {

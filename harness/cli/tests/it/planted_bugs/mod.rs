@@ -2,9 +2,9 @@
 //! within a stated number of seeds, and finds nothing in the same scenario without the bug.
 //!
 //! `docs/bugs.md` is written from the catalogue, the table in `cases.rs` and `docs/bugs-detected.json`,
-//! by `cargo xtask docs`. The ignored tests measure what is in the
+//! by `cargo xtask docs`. The ignored tests regenerate the
 //! JSON file, one after the other: `cargo test --release -p duress-cli planted_bugs::measure -- --ignored
-//! --test-threads 1`; `MEASURE=vote` takes only what has that in its name.
+//! --test-threads 1`; `MEASURE=vote` filters by name.
 
 mod cases;
 mod document;
@@ -25,7 +25,7 @@ fn every_bug_of_every_mode_has_a_row() {
     assert!(Bug::ALL.len() >= 24);
 }
 
-/// From the first of the measured seeds on: what is found there once is found there again.
+/// Starts at the first measured seed, so the result is deterministic.
 #[test]
 fn every_bug_is_found() {
     for row in ROWS {
@@ -36,7 +36,7 @@ fn every_bug_is_found() {
     }
 }
 
-/// The first of the runs that were measured to be clean.
+/// Repeats a prefix of the runs that were measured as clean.
 #[test]
 fn every_twin_is_clean() {
     for scenario in scenarios() {
@@ -46,7 +46,7 @@ fn every_twin_is_clean() {
     }
 }
 
-/// What a workload's judge takes for granted may not hold of every configuration: an oracle has no elements.
+/// A workload's checker must suit every configuration. For example, an oracle node stores no elements.
 #[test]
 fn every_safe_configuration_is_clean_with_every_workload() {
     let of_all = "lock set set-removes";

@@ -13,7 +13,7 @@ pub(crate) fn marked(mark: &str) -> Vec<i32> {
     found
 }
 
-/// A process and all that it started, each with the time of its start: numbers are given anew.
+/// A process and its descendants. Start times guard against PID reuse.
 pub(crate) fn family(pid: u32) -> Vec<(u32, String)> {
     let Some(started) = started(pid) else { return Vec::new() };
     let mut found = vec![(pid, started)];
@@ -24,10 +24,10 @@ pub(crate) fn family(pid: u32) -> Vec<(u32, String)> {
     found
 }
 
-/// When a process was started, if it is there.
+/// The start time of a process, if it exists.
 pub(crate) fn started(pid: u32) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Behind the name, which may be anything.
+    // Skip the command name, which may contain any character.
     stat.rsplit_once(')')?.1.split_whitespace().nth(19).map(String::from)
 }
 

@@ -8,8 +8,8 @@ use serde_json::Value;
 pub(crate) static SCHEMA: LazyLock<(Value, Validator)> = LazyLock::new(|| {
     let mut schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
     jsonschema::meta::validate(&schema).unwrap();
-    // Members may be added for those who read it; here each must be known. What a command says is spread over
-    // several parts, which have no type of their own: they are closed together.
+    // The published schema allows extra fields, but the tests do not. The top-level fields come from several
+    // subschemas, so they are closed together.
     close(&mut schema["$defs"]);
     schema["unevaluatedProperties"] = false.into();
     let validator = jsonschema::validator_for(&schema).unwrap();

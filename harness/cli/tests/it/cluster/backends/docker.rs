@@ -71,7 +71,7 @@ fn containers_are_hosts_like_others() {
     assert!(code == Some(0) && words.contains("faults proven and healed"), "{words}");
     assert!(words.contains("building the image quay.io/coreos/etcd"), "{words}");
 
-    // A host that is lost ends the run, and is not held against the target.
+    // A lost host ends the run, and is not blamed on the target.
     let mut command = duress(&["run", "--world", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
     command.args(["--set", "limits.max_latency=1ms", "--out"]).arg(out.path()).env("DOCKER_HOST", &socket);
     let run = std::thread::spawn(move || said(finish(command)));
@@ -81,7 +81,7 @@ fn containers_are_hosts_like_others() {
     let (code, words) = run.join().unwrap();
     assert!(code == Some(254) && words.contains("the host of n1 is lost") && !words.contains("INVALID"), "{words}");
 
-    // Whatever becomes of the controller, nothing is left.
+    // Killing the controller leaves no container behind.
     let out = tempfile::tempdir().unwrap();
     let mut command = duress(&["run", "--world", "docker", "--time", "60s", "--out", out.path().to_str().unwrap()]);
     let mut run = command.env("DOCKER_HOST", &socket).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();

@@ -13,8 +13,8 @@ use nix::sys::signal::Signal;
 
 use crate::support::{assert_verdict, duress, finish, kill, stored_results};
 
-/// A fault of each sort. Emulated machines on busy processors take half a second for an operation: with the usual timeouts
-/// and ten clients they would answer nothing but what has been given up. The power goes last, for booting takes them long.
+/// One fault of each family. An emulated machine can take half a second per operation, so the timeouts are long and the
+/// load is low. The power loss comes last, because booting is slow.
 const EACH_SORT: &str = "
 target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
 workload: {kind: register, concurrency: 2, rate: 100}
@@ -44,14 +44,14 @@ fn server(command: &mut Command, log: &Path) -> Server {
     Server(command.stdin(Stdio::null()).stdout(log).stderr(errors).spawn().unwrap())
 }
 
-/// How a command has ended, and all that it has said.
+/// A command's exit code and combined output.
 pub(super) fn said(output: Output) -> (Option<i32>, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout) + &text(&output.stderr))
 }
 
-/// What has to hold in every world: the classic story breaks as it does here, and what is safe survives a fault of each
-/// sort, proven. Faults that are only claimed are found out, and a script does what it expects.
+/// Checks a backend: the split-brain example fails, a safe cluster survives a verified fault of each family, faults
+/// without effect are detected, and a conformance script passes.
 pub(super) fn holds(world: &str, settings: &[(&str, &str)], hosts: &[&str]) {
     let out = tempfile::tempdir().unwrap();
     let there = |what: &str, args: &[&str], sabotage: &str| {

@@ -19,7 +19,7 @@ fn programs_run_from_a_user_disk_image() {
     let out = folder.path().join("runs");
     let mut command = duress(&["run", "examples/systems/etcd.yaml", "--world", "vm", "--time", "10s"]);
     command.args(["--set", "target.nodes=1", "--set", "target.quorum=1", "--faults", "pause", "--out"]).arg(&out);
-    // On busy processors a write takes it seconds: with the usual timeout too few are answered for a verdict.
+    // On a busy machine a write takes seconds, and too few would complete within the default timeout.
     command.args(["--set", "target.client.timeout=20s"]);
     command.args(["--set", "target.ready.within=4m", "--set"]).arg(format!("hosts.disk={}", disk.display()));
     let (code, words) = said(finish(command));

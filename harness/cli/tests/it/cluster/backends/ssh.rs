@@ -12,8 +12,8 @@ use nix::sys::signal::Signal;
 use super::{holds, said, server};
 use crate::support::{BINARY, TIMEOUT, duress, eventually, finish, kill, share_machine, start};
 
-/// Keys and settings for a server in this folder, and a client that knows them. It tells its number, so that connections
-/// can be broken.
+/// Writes keys and settings for a server, and a client wrapper that records its PID so that tests can break
+/// connections.
 fn prepare_ssh(folder: &Path, settings: &str) {
     let at = |name: &str| folder.join(name).to_str().unwrap().to_owned();
     for key in ["host", "user"] {
@@ -38,12 +38,12 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    // Below the ports that the kernel hands out: one of those might be gone before the server has it.
+    // Stay below the ephemeral range, where another socket could take the port first.
     let mut ports = 30_000 + (std::process::id() % 2_000) as u16..32_768;
     let port = ports.find(|port| std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()).unwrap();
     fs::create_dir(at("tmp")).unwrap();
     prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
-    // Only root has that folder, and only root's server wants it.
+    // The privilege separation directory is needed only when sshd runs as root.
     let _ = fs::create_dir("/run/sshd");
     let sshd = if Path::new("/usr/sbin/sshd").exists() { "/usr/sbin/sshd" } else { "sshd" };
     let _server = server(Command::new(sshd).args(["-D", "-e", "-f", &at("settings")]), Path::new(&at("log")));
@@ -54,7 +54,7 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
     eventually(Duration::from_secs(20), left, Vec::is_empty);
 
-    // This program stays if it is asked to, and is not run from what somebody has put in its place.
+    // The copied binary is kept on request, and a tampered copy is not executed.
     let keeping = || {
         let mut command = duress(&["run", "--world", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
         command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
@@ -68,7 +68,7 @@ fn hosts_behind_ssh_are_hosts_like_others() {
     let (code, words) = keeping();
     assert!(code == Some(254) && words.contains("is no folder of this user"), "{words}");
 
-    // A connection that breaks is made again, and nobody is the worse for it.
+    // A broken agent connection is re-established without affecting the run.
     fs::remove_file(at("numbers")).unwrap();
     let args = [
         "run", "--world", "ssh", "--target", "paxos", "--nodes", "3", "--time", "8s", "--rate", "200", "--faults",
@@ -102,7 +102,7 @@ fn hosts_can_stay_on_their_own_network() {
     let lan = start(namespaces.stdin(Stdio::null()).stderr(fs::File::create(at("log")).unwrap()));
     let inside = || fs::read_to_string(format!("/proc/{0}/task/{0}/children", lan.0.id())).unwrap().trim().to_owned();
     let inside = eventually(Duration::from_secs(10), inside, |child| !child.is_empty());
-    // What is said from beside the hosts, and by the first of them.
+    // Run commands on the hosts' network, and on the first host.
     let beside = |program: &str, args: &[&str]| {
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &inside, program]).args(args).env("DURESS_SSH", at("client"));
@@ -121,8 +121,7 @@ fn hosts_can_stay_on_their_own_network() {
     };
     let (code, words) = said(finish(duress(&[])));
     assert!(code == Some(0) && words.contains("2 faults proven and healed"), "{code:?} {words}");
-    // One that does nothing is found out.
-    // The probes are repeated for seconds before they contradict a fault, so this one has to last.
+    // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
     let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
     let mut idle = duress(&["--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
@@ -137,10 +136,10 @@ fn hosts_can_stay_on_their_own_network() {
         assert!(code == Some(254) && words.contains(why) && !words.contains("kept in"), "{code:?} {words}");
     }
 
-    // Nothing is left of a cut whose controller is killed.
+    // Killing the controller removes the partition's packet filters.
     let tables = || first("PATH=$PATH:/usr/sbin nft list tables").1;
     assert_eq!(tables(), "");
-    // It stands for as long as anybody may need to log in and look.
+    // The fault lasts long enough to log in and inspect the host.
     let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
     let log = fs::File::create(at("said")).unwrap();
     let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(log.try_clone().unwrap()).stderr(log));

@@ -1,4 +1,4 @@
-//! A controller that dies takes its cluster and its faults with it, whenever it dies.
+//! Killing the controller at any moment removes its cluster and its faults.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -18,19 +18,19 @@ use crate::support::{
 /// How many runs are killed, and how many at a time.
 const RUNS: u64 = 100;
 const AT_A_TIME: u64 = 4;
-/// How many faults each has.
+/// The number of faults per run.
 const FAULTS: u64 = 4;
-/// A run is killed within so long of its start, or of its first fault.
+/// The maximum delay of the kill, from the run's start or its first fault.
 const LATEST: Duration = Duration::from_millis(1000);
 
-/// Four kinds of faults that come soon and stay long: every kind has its turns.
+/// Selects four fault kinds, rotating so that every kind is covered.
 fn faults(kinds: &[Kind], seed: Seed, run: u64) -> Vec<Kind> {
     let first = seed.decide(&[run / kinds.len() as u64, 0]).below(kinds.len() as u64);
     let step = 1 + seed.decide(&[run / kinds.len() as u64, 1]).below(kinds.len() as u64 / FAULTS - 1);
     (0..FAULTS).map(|number| kinds[((run + first + number * step) % kinds.len() as u64) as usize]).collect()
 }
 
-/// A run with these faults, killed at a moment; whether it got as far as a fault in force.
+/// Starts a run and kills it. Returns whether a fault had been injected.
 fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     let mark = format!("DURESS_TEST_MARK=kill-{}-{run}", std::process::id());
     let (name, value) = mark.split_once('=').unwrap();
@@ -58,7 +58,7 @@ fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     reap(&mut child, Duration::from_secs(5));
     eventually(Duration::from_secs(10), || marked(&mark), Vec::is_empty);
 
-    // What it left can be read, and is judged for what it is: cut short.
+    // The stored run is readable, and is reported as unfinished.
     let Ok(history) = history() else { return false };
     let check = finish(duress(&["check", latest.to_str().unwrap()]));
     let said = printed(&check);
@@ -119,10 +119,10 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     }
     let cleanup = finish(duress(&["cleanup", "--dry-run"]));
     let said = String::from_utf8_lossy(&cleanup.stdout);
-    // It looks at the whole machine, where somebody else's controller may just have died.
+    // `cleanup` inspects the whole machine, so ignore the leftovers of other tests.
     let ours = |line: &str| line.contains("would undo: process") && line.contains(out.path().to_str().unwrap());
     assert!(cleanup.status.success() && !said.lines().any(ours), "{said}");
-    // The next run is as if nothing had been.
+    // The next run is unaffected.
     let mut command = duress(&["run", "--nodes", "3", "--rate", "200", "--time", "2s", "--faults", "none"]);
     command.arg("--out").arg(out.path().join("next"));
     let output = finish(command);
@@ -134,7 +134,7 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
 fn a_kill_while_it_waits_for_its_own_disks_leaves_nothing_behind() {
     let _machine = reserve_machine();
     let out = tempfile::tempdir().unwrap();
-    // Each call of the probes takes so long that the kill comes in the midst of one.
+    // Slow disk probes make the kill arrive during a system call.
     let faults = "faults=[{at: 0s, lasts: 10s, slow-disk: {who: all, by: 800ms}}]";
     let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "20s", "--set", faults]);
     let mut child = start(command.arg("--out").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));

@@ -5,7 +5,7 @@ use duress_testkit::requires;
 use crate::cluster::overlapping_faults::valid;
 use crate::support::{duress, finish, reserve_machine, retry};
 
-/// A figure of the evidence for the end (or start) of a fault.
+/// A metric from the evidence of a fault's start or end.
 fn figure(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
     let mut events = history.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     let evidence = events
@@ -41,7 +41,7 @@ fn what_overlaps_is_proven_and_healed() {
 #[test]
 fn a_node_that_dies_of_want_of_memory_is_the_fault_s_victim_and_comes_back() {
     let _machine = reserve_machine();
-    // A page more is not enough for a longer log, which a busy node wants sooner or later.
+    // One page of headroom is too little for a growing log.
     retry("a node that runs out of memory", 6, |_| {
         let history = valid("4s", "100000", "{at: 300ms, lasts: 2500ms, memory: {who: all, headroom: 4KB}}");
         let died =
@@ -51,7 +51,7 @@ fn a_node_that_dies_of_want_of_memory_is_the_fault_s_victim_and_comes_back() {
     });
 }
 
-/// Starting a node and moving another took the same two locks in opposite orders.
+/// Guards against a lock-order inversion between starting one node and moving another.
 #[requires("userns")]
 #[test]
 fn a_run_ends_in_which_a_node_moves_while_others_start() {
@@ -62,7 +62,7 @@ fn a_run_ends_in_which_a_node_moves_while_others_start() {
     let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
     command.arg("--out").arg(out.path());
     let output = finish(command);
-    // On a busy machine the moves run into each other, and are not all proven.
+    // On a busy machine the moves overlap, and some cannot be verified.
     assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
     let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap();
     assert!(history.contains(" at 10.86.1.2"), "n2 never moved");

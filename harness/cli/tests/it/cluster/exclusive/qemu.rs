@@ -7,7 +7,7 @@ use duress_testkit::requires;
 use crate::cluster::backends::{holds, said};
 use crate::support::{duress, finish, reserve_machine};
 
-/// What only a machine can do.
+/// Faults that affect a whole virtual machine.
 const MACHINES: &str = "
 target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
 workload: {kind: register, concurrency: 2, rate: 100}
@@ -23,7 +23,6 @@ faults:
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
 #[test]
 fn virtual_machines_are_hosts_like_others() {
-    // Emulated machines work more than they wait: beside other clusters they miss their timeouts.
     let _machine = reserve_machine();
     holds("vm", &[], &[]);
 }
