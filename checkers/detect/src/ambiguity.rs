@@ -1,12 +1,12 @@
-//! Answers that can be understood in two ways. Models have one of them, as their pages say; a model that was only guessed
-//! gives no verdict that depends on it.
+//! Results with two possible interpretations. Each model documents the one it uses. An inferred model gives no verdict
+//! that depends on that choice.
 
 use std::collections::BTreeMap;
 
 use duress_checker_api::{Class, Report, Verdict};
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
-/// The history, if an element was not added where an add answered `false`; else it was there already. `None` where none did.
+/// Reinterprets adds that returned `false` as failures instead of duplicates. `None` if there are no such adds.
 pub fn refused_adds(history: &Imported) -> Option<Imported> {
     let refused = |o: &Operation| o.op.f == Function::Add && o.result == Some(Value::Bool(false));
     history.operations.iter().any(refused).then(|| {
@@ -18,7 +18,7 @@ pub fn refused_adds(history: &Imported) -> Option<Imported> {
     })
 }
 
-/// Whether some drain gives elements in another order than that in which they were enqueued.
+/// Whether any drain returns elements out of enqueue order.
 pub fn drains_out_of_order(history: &Imported) -> bool {
     let mut drains = history.operations.iter().filter(|operation| operation.op.f == Function::Drain).peekable();
     if drains.peek().is_none() {
@@ -27,7 +27,7 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
     let enqueues = history.operations.iter().filter(|operation| operation.op.f == Function::Enqueue);
     let mut known: BTreeMap<(Option<&Value>, &Value), Option<&Operation>> = BTreeMap::new();
     for enqueue in enqueues {
-        // Of one that went in twice nobody knows which came out.
+        // An element that was enqueued twice cannot be matched to one enqueue.
         let first = known.entry((enqueue.op.key.as_ref(), &enqueue.op.value));
         first.and_modify(|known| *known = None).or_insert(Some(enqueue));
     }
@@ -44,7 +44,7 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
     })
 }
 
-/// The report, unless the verdict is another one if something is so.
+/// Makes the report unknown if `assumption` would lead to the opposite `verdict`.
 pub fn unless(report: Report, what: &str, verdict: Verdict) -> Report {
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;

@@ -1,4 +1,4 @@
-//! Tells which settings a checker obeys.
+//! Determines which settings a checker supports.
 
 use duress_checker_api::Judge;
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};

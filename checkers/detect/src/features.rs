@@ -4,25 +4,25 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
-/// Models of which the first that there is stands for all.
+/// Alternative model names, of which the first registered one is used.
 type Kind = &'static [&'static str];
 
-/// What a history looks like: the names of functions, and what values are.
+/// The function names and value shapes of a history.
 pub(crate) struct Look<'h> {
     pub(crate) functions: BTreeSet<&'h str>,
-    /// Some reads gave vectors, lists or sets.
+    /// Some reads returned vectors, lists or sets.
     collections: bool,
-    /// Some reads gave whole numbers.
+    /// Some reads returned integers.
     numbers: bool,
-    /// Some reads gave maps.
+    /// Some reads returned maps.
     maps: bool,
-    /// All reads gave vectors of whole numbers.
+    /// All reads returned vectors of integers.
     rows: bool,
-    /// All values that were written are texts.
+    /// All written values are strings.
     texts: bool,
-    /// Some collection that was read holds something that nobody wrote.
+    /// A read returned a collection with an element that was never written.
     strange: bool,
-    /// Reads give and writes name versions: `[3 "value"]`.
+    /// Reads and writes carry versions: `[3 "value"]`.
     versions: bool,
     /// Values are lists of micro-operations.
     micro: bool,
@@ -32,13 +32,13 @@ pub(crate) struct Look<'h> {
     sends: bool,
     /// Transactions have start and end times and write some value twice, so a search in real-time order suits them best.
     rewritten: bool,
-    /// Locks are taken or given back.
+    /// Locks are acquired or released.
     locks: bool,
     /// Locks were granted with tokens.
     tokens: bool,
     /// Locks are taken as `:read` or `:write`.
     modes: bool,
-    /// A process took a lock again that it had not given back.
+    /// A process acquired a lock that it already held.
     again: bool,
     /// Some operations are marked as final ones.
     finals: bool,
@@ -90,7 +90,7 @@ impl Look<'_> {
             adds: micro(&["add"]),
             sends: micro(&["send", "poll"]),
             locks: operations.iter().any(|o| duress_checker_api::operation::acquires(&o.op.f).is_some()),
-            // What was said with the question is no token, and 0 and 1 are no and yes.
+            // An echoed argument is not a token, and 0 and 1 are booleans.
             tokens: granted().filter(|o| o.result.as_ref() != Some(&o.op.value)).filter_map(|o| o.result.as_ref()).any(
                 |result| duress_checker_api::operation::token(result).is_some() && !matches!(result, Value::Int(0 | 1)),
             ),
@@ -111,7 +111,7 @@ impl Look<'_> {
         names.iter().any(|name| self.has(name))
     }
 
-    /// Whether no operation can show what the object holds.
+    /// Whether no operation observes the object's state.
     pub(crate) fn says_nothing(&self) -> bool {
         const ACTS: [&str; 15] = [
             "add",
@@ -133,13 +133,12 @@ impl Look<'_> {
         self.functions.iter().all(|function| ACTS.contains(function)) && !self.micro && !self.inserts_pairs()
     }
 
-    /// Whether there is nothing but inserts of pairs, of which one at most may succeed.
+    /// Whether all operations are inserts of pairs, of which at most one may succeed.
     fn inserts_pairs(&self) -> bool {
         self.pairs && self.functions.iter().all(|function| *function == "insert")
     }
 
-    /// Models that fit what operations are called and what their values look like, the likeliest first,
-    /// and why.
+    /// The matching models, most likely first, and the reason for the match.
     pub(crate) fn candidates(&self) -> (&'static [Kind], &'static str) {
         let only = |names: &[&str]| self.functions.iter().all(|function| names.contains(function));
         match () {
@@ -242,7 +241,7 @@ fn rewritten(history: &Imported) -> bool {
     })
 }
 
-/// Whether a process takes a lock that it already has.
+/// Whether a process acquires a lock that it already holds.
 fn again(history: &Imported) -> bool {
     let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
     history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {

@@ -8,18 +8,18 @@ use crate::capabilities::checks_levels;
 use crate::declared;
 use crate::features::Look;
 
-/// What a history may be judged against.
+/// The models inferred for a history.
 pub struct Guess {
     /// The models that fit, the likeliest first.
     pub models: Vec<&'static dyn Judge>,
-    /// Why.
+    /// The reason for choosing these models.
     pub why: String,
-    /// Nothing in it can show what the object holds.
+    /// Whether no operation observes the object's state.
     pub silent: bool,
 }
 
 impl Guess {
-    /// The models that fit and why, or what the user has to choose from.
+    /// Infers the models. If none fits, the error lists the available ones.
     pub fn of(history: &Imported) -> Result<Guess, String> {
         if history.operations.is_empty() {
             return Ok(Guess { models: Vec::new(), why: String::new(), silent: false });

@@ -6,7 +6,7 @@ use duress_detect::Guess;
 
 use crate::ModelCheck;
 
-/// One report from those of all models: what they agree on, or that it depends.
+/// Returns the verdict that all models agree on, or an unknown report that lists their verdicts.
 pub(crate) fn combine(guess: &Guess, mut judged: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
     let nothing = |why: &str| {
         let judgement = ModelCheck { model: "none".into(), guess: Some(why.into()), took: Default::default() };
@@ -24,12 +24,12 @@ pub(crate) fn combine(guess: &Guess, mut judged: Vec<(Report, ModelCheck)>) -> (
     }
     let verdicts = || judged.iter().map(|(report, _)| report.verdict);
     let invalid = verdicts().filter(|verdict| *verdict == Verdict::Invalid).count();
-    // Who might have found something with more time is no less right than who found nothing.
+    // A model that exhausted its budget might still have found a violation.
     if let (0, Some(at)) = (invalid, judged.iter().position(|(report, _)| report.gave_up())) {
         return judged.swap_remove(at);
     }
     if invalid == 0 || invalid == judged.len() {
-        // Who can tell speaks for those who can't.
+        // A definite verdict takes precedence over an unknown one.
         let at = verdicts().position(|verdict| verdict != Verdict::Unknown).unwrap_or(0);
         return judged.swap_remove(at);
     }

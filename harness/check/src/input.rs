@@ -175,7 +175,7 @@ fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<ReadHistory<Ar
         return Err(Error::Usage(message.to_string()));
     }
     let start = Instant::now();
-    // Each by itself is read as it stands.
+    // Each input keeps its file order until the merge.
     let each = ReadOptions { order: Order::Text, ..reading.clone() };
     let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
     for input in inputs {

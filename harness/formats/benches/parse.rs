@@ -1,5 +1,5 @@
-//! How fast histories of other tools are read, and turned into events: operations (invocation and
-//! completion together) and bytes per second of processor time, the best of five. `cargo bench -p duress-history`.
+//! Benchmarks parsing and event conversion, in operations and bytes per CPU second, best of five. Run with `cargo bench
+//! -p duress-formats`.
 
 use std::fmt::Write as _;
 use std::hint::black_box;
@@ -24,8 +24,7 @@ fn main() {
     }
 }
 
-/// Processor time of this single-threaded program where the kernel tells it, so that a busy machine
-/// doesn't count against us; wall-clock time elsewhere.
+/// Measures CPU time where available, to exclude machine load, and wall-clock time otherwise.
 struct Stopwatch(Instant, Option<Duration>);
 
 impl Stopwatch {
@@ -67,7 +66,7 @@ fn measure(name: &str, text: &str, operations: usize) {
     );
 }
 
-/// What operation number `n` is, the same in every format: (process, function, value, result).
+/// Operation `n` as (process, function, value, result), the same in every format.
 fn script(n: usize) -> (usize, &'static str, String, String) {
     let process = n % PROCESSES;
     match n % 3 {

@@ -1,16 +1,16 @@
-//! The format of a history, by its beginning.
+//! Detects the format of a history from its first bytes.
 
 use duress_core::history::Format;
 
 use crate::readers::{calls, csv, intervals, jepsen_log, sessions};
 use crate::record::{self, Field};
 
-/// How much of a text's beginning is looked at, in bytes.
+/// The number of leading bytes to inspect.
 const WINDOW: usize = 64 << 10;
 
 const BOM: &[u8] = b"\xef\xbb\xbf";
 
-/// The format of a text, by its beginning. It always answers; reading may then fail.
+/// Detects the format from the first bytes. Always returns a format, so parsing may still fail.
 pub fn detect(bytes: &[u8]) -> Format {
     let window = &bytes[..bytes.len().min(WINDOW)];
     let mut rest = window.strip_prefix(BOM).unwrap_or(window);
@@ -28,7 +28,7 @@ pub fn detect(bytes: &[u8]) -> Format {
     if let Some(format) = by_first_line(rest) {
         return format;
     }
-    // Behind the bracket around all operations, if there is one.
+    // Skip the enclosing bracket, if any.
     let inner = match rest {
         [b'[', inner @ ..] => inner.trim_ascii_start(),
         _ => rest,
@@ -55,8 +55,7 @@ pub fn detect(bytes: &[u8]) -> Format {
     }
 }
 
-/// The format of texts that are no EDN though they may begin like it, by their first line that is no
-/// comment.
+/// Detects formats that may resemble EDN, from the first line that is not a comment.
 fn by_first_line(text: &[u8]) -> Option<Format> {
     let mut lines = text.split(|b| matches!(b, b'\n' | b'\r')).map(<[u8]>::trim_ascii);
     let line = lines.find(|line| !line.is_empty() && (line[0] != b'#' || matches!(line.get(1), Some(b'{' | b'_'))))?;
@@ -117,7 +116,7 @@ fn names(text: &[u8]) -> Vec<&str> {
     names
 }
 
-/// Whether the first line is an event of our own that no operation map looks like.
+/// Whether the first line is a native event that cannot be an operation map.
 fn is_own(text: &[u8]) -> bool {
     let line = text.split(|b| matches!(b, b'\n' | b'\r')).next().unwrap_or_default();
     [&b"\"header\""[..], b"\"complete\"", b"\"fault\"", b"\"evidence\"", b"\"observation\"", b"\"phase\""]

@@ -1,18 +1,18 @@
-//! Where in a text something is, and what is wrong there.
+//! Source positions and read errors.
 
 use thiserror::Error;
 
-/// A place in a text.
+/// A position in the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place {
-    /// From one.
+    /// Starts at 1.
     pub(crate) line: usize,
-    /// In characters, from one.
+    /// In characters, starting at 1.
     pub(crate) column: usize,
 }
 
 impl Place {
-    /// The place behind `text`, which begins here.
+    /// The position after `text`, which starts at `self`.
     pub(crate) fn after(self, text: &[u8]) -> Place {
         let newlines = count(text, |byte| byte == b'\n');
         if newlines == 0 {
@@ -32,14 +32,14 @@ fn characters(text: &[u8]) -> usize {
     count(text, |byte| (byte & 0xc0) != 0x80)
 }
 
-/// Counts bytes, many at a time: sums that fit into a byte are what processors add in one step.
+/// Counts matching bytes. Summing chunks as `u8` lets the loop vectorize.
 fn count(text: &[u8], counts: impl Fn(u8) -> bool) -> usize {
     let part = |part: &[u8]| usize::from(part.iter().fold(0u8, |sum, byte| sum + u8::from(counts(*byte))));
     text.chunks(usize::from(u8::MAX)).map(part).sum()
 }
 
-/// Why a text is no history. Line and column count from one, the column in characters; both are
-/// zero if nothing could be read at all.
+/// An error reading a history. Lines and columns start at 1, and columns count characters. Both are zero if nothing
+/// could be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("line {line}, column {column}: {message}")]
 pub struct ReadError {
@@ -47,6 +47,6 @@ pub struct ReadError {
     pub line: usize,
     /// The character in the line.
     pub column: usize,
-    /// What is wrong there.
+    /// The error message.
     pub message: String,
 }

@@ -1,12 +1,12 @@
-//! Names in JSON's objects. JSON has no keywords, but records have them in EDN: `{"from": 1}` is `{:from 1}`. Accounts
-//! and registers are names of objects, too, and stand elsewhere as texts: those are texts everywhere.
+//! Chooses between keywords and strings for JSON object keys. By default `{"from": 1}` is `{:from 1}`. A key that also
+//! occurs as a string, such as an account or register name, is a string everywhere.
 
 use std::collections::HashSet;
 
 use duress_core::history::{Operation, Value};
 use smol_str::SmolStr;
 
-/// Whether a value has names.
+/// Whether a value contains a map.
 pub(crate) fn has_some(value: &Value) -> bool {
     match value {
         Value::Map(_) => true,
@@ -15,7 +15,7 @@ pub(crate) fn has_some(value: &Value) -> bool {
     }
 }
 
-/// Makes texts of the names that also stand elsewhere as texts.
+/// Converts keyword keys to strings if they also occur as strings.
 pub(crate) fn unify(operations: &mut [Operation]) {
     let texts = in_both_ways(operations);
     if texts.is_empty() {
@@ -27,7 +27,7 @@ pub(crate) fn unify(operations: &mut [Operation]) {
     }
 }
 
-/// Keywords in maps of which there is also a text. Linear.
+/// The keyword keys that also occur as strings. O(n).
 pub(crate) fn in_both_ways(operations: &[Operation]) -> HashSet<SmolStr> {
     let all = || operations.iter().flat_map(|o| [o.op.key.as_ref(), Some(&o.op.value), o.result.as_ref()]).flatten();
     let (mut names, mut texts) = (HashSet::new(), HashSet::new());

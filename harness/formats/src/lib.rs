@@ -1,24 +1,20 @@
-//! Histories that people already have: Jepsen's EDN and text logs, operation maps in JSON,
-//! Porcupine's key-value text, and our own.
+//! Readers and writers for history formats, including Jepsen's EDN and text logs, JSON operation maps, Porcupine's
+//! key-value text and the native format.
 //!
-//! [`read_from`] reads them, compressed or not, and gives [`Imported`]: operations with invocation
-//! and completion put together, their values kept as [`Value`], so that any model can be checked
-//! against them. [`write()`] writes them in any format and counts what that can't say.
-//! [`Imported::events`] turns those that fit [`duress_core::history::Op`] into events of our own.
+//! [`read_from`] parses possibly compressed input into [`Imported`]: paired operations with generic [`Value`]s, which any model can check. [`write()`] writes them and reports the information that the format loses. [`Imported::events`] converts them to native events.
 //!
-//! Input is hostile until proven otherwise: nesting, digits and sizes are limited, and whatever is
-//! wrong is refused with its line and column. Text is read through a window and not kept; only the
-//! operations are held in memory. This crate knows nothing of checkers.
+//! Input is untrusted: nesting, digits and sizes are limited, and errors have a line and column. Text is streamed, and
+//! only the operations stay in memory. This crate does not depend on checkers.
 //!
-//! Formats differ in two conventions, and the words are the same in both:
+//! Formats interpret two kinds of entries differently:
 //!
 //! | | a read of `nil` | a failed operation |
 //! |---|---|---|
-//! | Jepsen text log (as Porcupine's tests read it) | the register is unset | a failed cas saw another value than `from` |
-//! | EDN and `history.txt` of registers (Knossos) | tells nothing | tells nothing |
-//! | other EDN, and JSON | the object is unset or empty | tells nothing |
-//! | Porcupine's KV text | the key is unset (`""` is) | tells nothing |
-//! | our own | the register is unset | tells nothing |
+//! | Jepsen text log (as Porcupine's tests read it) | the register is unset | a failed cas did not see `from` |
+//! | EDN and `history.txt` of registers (Knossos) | no information | no information |
+//! | other EDN, and JSON | the object is unset or empty | no information |
+//! | Porcupine's KV text | the key is unset (as with `""`) | no information |
+//! | native | the register is unset | no information |
 //!
 //! [`Options`] overrides either.
 

@@ -1,4 +1,4 @@
-//! Several histories as one: the logs of several clients, which only their times put in order.
+//! Merges the logs of several clients by timestamp.
 
 use std::collections::BTreeSet;
 
@@ -7,21 +7,18 @@ use duress_core::history::{Format, Imported, Name, NilRead, Operation, Process, 
 use crate::timestamp::Fineness;
 use crate::{json_keys, pairing};
 
-/// Puts histories together, each with the name of its file, in the order of their times. Processes
-/// of different files are different ones, whatever their numbers; those that had to get new numbers
+/// Merges `(file name, history)` pairs by timestamp. Processes of different files are always distinct; renumbered ones
 /// are named after their file. O(n log n).
 ///
 /// # Errors
-///
-/// In words, with the file and the line: an entry without a time, or files that don't mean the same
-/// by the same entries.
+/// If an entry has no time, or the files have different conventions. The message gives the location.
 pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     let mut histories = histories.into_iter();
     let Some((first, mut whole)) = histories.next() else {
         return Err("there is no history to be put together".into());
     };
     unmark(&mut whole);
-    // Which file a line is of, by the number of its first process.
+    // Track the processes of each file, to attribute errors to it.
     let mut taken: BTreeSet<u64> = processes(&whole);
     let mut names: Vec<Name> = std::mem::take(&mut whole.account.names);
     let mut files = vec![(first.clone(), taken.clone())];
@@ -89,7 +86,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     if matches!(whole.format, Format::Json | Format::Records) {
         json_keys::unify(&mut whole.operations);
     }
-    // Who tells only sessions has nothing to be put in order.
+    // Session histories have no times to order by.
     let untimed = |operation: &Operation| operation.completed.is_none() && operation.invoked.time_ns.is_none();
     if !whole.operations.is_empty() && whole.operations.iter().all(untimed) {
         return Ok(whole);
@@ -109,7 +106,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     Ok(whole)
 }
 
-/// Leaves out where the final operations begin, and says so: what is final in one file need not be so for all.
+/// Drops the marker of final operations, with a note: it may not hold across files.
 fn unmark(history: &mut Imported) {
     if let Some(first) = history.operations.iter().find(|operation| history.is_final(operation.invoked)) {
         history.account.remark("files whose marks of final operations (:final?) are left out", first.invoked.line);
@@ -117,7 +114,7 @@ fn unmark(history: &mut Imported) {
     history.account.final_from = None;
 }
 
-/// Counts a history's times as finely as those of another.
+/// Rescales a history's times to a finer unit.
 fn refine(history: &mut Imported, finest: Fineness) -> Option<()> {
     let factor = finest.factor(Fineness(history.account.thousandths));
     history.account.thousandths = finest.0;

@@ -7,46 +7,45 @@ use crate::Columns;
 /// Whether values are Jepsen's `independent` tuples `[key value]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Keys {
-    /// They are if every invocation carries one: two elements, and of a cas `[key [from to]]`.
+    /// Assume tuples if every invocation has one: a pair, or `[key [from to]]` for a cas.
     #[default]
     Auto,
-    /// They are not.
+    /// Values are not tuples.
     Single,
-    /// They are; anything else is an error.
+    /// Values must be tuples.
     Independent,
 }
 
-/// Which order a history has.
+/// The source of a history's order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// That of the text; a history whose times contradict it is refused.
+    /// File order. A history whose timestamps contradict it is rejected.
     #[default]
     Auto,
-    /// That of the text, whatever the times say.
+    /// File order, ignoring timestamps.
     Text,
-    /// That of the times, which every entry must have.
+    /// Timestamp order. Every entry must have a time.
     Time,
 }
 
-/// How to read a history. `None` leaves the choice to the text (format) or the format (the rest).
+/// Reader options. `None` selects the detected format or its default conventions.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The format; [`detect`](crate::detect()) decides if it is `None`.
     pub format: Option<Format>,
-    /// What a read of `nil` tells.
+    /// The meaning of a read of `nil`.
     pub nil_read: Option<NilRead>,
-    /// What a failure tells.
+    /// The meaning of a failure.
     pub failed: Option<Failed>,
     /// Whether values carry a key.
     pub keys: Keys,
-    /// Which fields or columns of records are which, where their names don't tell.
+    /// Explicit mappings for fields or columns whose names are not recognized.
     pub columns: Columns,
-    /// Which order the history has.
+    /// The source of the history's order.
     pub order: Order,
-    /// Whether the history was cut out of a longer one: completions without an invocation are of
-    /// operations that began before it.
+    /// Whether the history is an excerpt. Unmatched completions then belong to operations invoked before its start.
     pub excerpt: bool,
-    /// The longest text taken, decompressed, in bytes.
+    /// The maximum decompressed input size in bytes.
     pub max_bytes: u64,
 }
 

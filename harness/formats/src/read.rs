@@ -10,7 +10,7 @@ use crate::input::source::Source;
 use crate::readers::{calls, csv, events, intervals, jepsen_log, op_map, sessions};
 use crate::{Options, Order, conventions, detect, fast_path, pairing};
 
-/// Reads a history. It may have no operations at all; then nothing can be said of it.
+/// Reads a history, which may have no operations.
 pub fn read(bytes: &[u8], options: &Options) -> Result<Imported, ReadError> {
     read_from(bytes, options)
 }
@@ -31,7 +31,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
     let found = || detect(source.window().as_bytes());
     let format = match options.format {
         Some(format) => format,
-        // Only records have fields to be told.
+        // A column mapping implies a record format.
         None if options.columns.are_of_records() => match found() {
             Format::Json | Format::Records | Format::JsonLines => Format::Records,
             _ => Format::Csv,

@@ -1,8 +1,7 @@
-//! Histories with one record per operation, which says when it was called and when it returned: what
-//! people write who test objects and services of their own. Their order is that of their times.
+//! Histories with one record per operation, ordered by call and return times, as custom test harnesses write them.
 //!
-//! Which field is which is told by its name, or by the user ([`Columns`]). This is the part that JSON,
-//! CSV and intervals share: it knows no notation.
+//! Fields are identified by name or by an explicit mapping ([`Columns`]). The JSON, CSV and interval readers share this
+//! syntax-independent code.
 
 use duress_core::history::conventions::only_gives;
 use duress_core::history::syntax::{Fault, number, quote};
@@ -11,28 +10,28 @@ use smol_str::SmolStr;
 
 use crate::timestamp::Stamp;
 
-/// What a field of a record can mean.
+/// The meaning of a record field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Field {
-    /// Who asked.
+    /// The invoking process.
     Process,
-    /// What the operation does.
+    /// The function.
     Function,
-    /// Of which key.
+    /// The key.
     Key,
-    /// With what; of what only gives something back, without a field for that, what came back.
+    /// The argument, or the result if the function takes no argument and there is no result field.
     Value,
-    /// What came back.
+    /// The result.
     Result,
-    /// When it was called.
+    /// The call time.
     Call,
-    /// When it returned; nothing if nobody knows.
+    /// The return time. Empty if unknown.
     Return,
     /// `ok`, `fail` or `info`; or true and false.
     Type,
-    /// Why it did not succeed.
+    /// The cause of failure.
     Error,
-    /// When an entry happened, where call and return have entries of their own.
+    /// The time of an entry, if calls and returns are separate entries.
     Time,
 }
 
@@ -87,7 +86,7 @@ impl Field {
         hints.into_iter().find(|(_, parts)| parts.iter().any(|part| name.contains(part))).map(|(field, _)| field)
     }
 
-    /// Whether people have this name for it.
+    /// Whether `name` is an alias of this field.
     pub(crate) fn may_be_called(self, name: &str) -> bool {
         let plain = || name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase);
         let names = Field::ALL.into_iter().filter(|(field, _)| *field == self).flat_map(|(_, names)| names);
@@ -109,13 +108,12 @@ fn normalized(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// Which field means what where names don't tell: the name of a field, or the number of a column, from
-/// one.
+/// Explicit field mappings, each to a field name or a column number starting at 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Columns(pub Vec<(Field, String)>);
 
 impl Columns {
-    /// Whether they say anything of records with both ends of an operation.
+    /// Whether any mapping implies one record per operation.
     pub(crate) fn are_of_records(&self) -> bool {
         self.0.iter().any(|(field, _)| *field != Field::Time)
     }
@@ -124,13 +122,13 @@ impl Columns {
     pub(crate) fn name<'n>(&self, name: &'n str) -> &'n str {
         match self.0.iter().find(|(field, _)| *field == Field::Time) {
             Some((_, time)) if time == name => "time",
-            // Another one has it.
+            // The time is mapped to another field.
             Some(_) if name == "time" => "",
             _ => name,
         }
     }
 
-    /// What is wrong if some column is none of these, which the first line has.
+    /// An error message if a mapped column is absent from the first row, `cells`.
     pub(crate) fn missing(&self, cells: &[&str]) -> Option<String> {
         let there = |column: &str| {
             column.is_empty()
@@ -141,7 +139,7 @@ impl Columns {
         Some(format!("there is no column {missing:?}, which --map names; there are {}", cells.join(", ")))
     }
 
-    /// What the field of a name, or the column at a place from zero, means.
+    /// The meaning of a field, given its name or zero-based column index.
     pub(crate) fn field(&self, name: Option<&str>, place: usize) -> Option<Field> {
         let is = |column: &str| match column.parse::<usize>() {
             // Another column may hold that number.
@@ -149,7 +147,7 @@ impl Columns {
             _ => name == Some(column) && !column.is_empty(),
         };
         let told = self.0.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
-        // What is said of a field holds; another that looks like it is none then.
+        // An explicit mapping disables name matching for that field.
         told.or_else(|| name.and_then(Field::named).filter(|field| !self.0.iter().any(|(known, _)| known == field)))
     }
 }
@@ -206,11 +204,11 @@ impl Record {
         Ok(Record { unused, ..Record::of(fields, at)? })
     }
 
-    /// The operation that fields say, each with its place in the text; the record begins at `at`.
+    /// Builds the record at byte `at` from fields and their offsets.
     pub(crate) fn of(fields: Vec<(Field, Value, usize)>, at: usize) -> Result<Record, Fault> {
         let take = |field: Field| fields.iter().find(|(of, ..)| *of == field).map(|(_, value, spot)| (value, *spot));
         for (place, (field, value, spot)) in fields.iter().enumerate() {
-            // Any of several errors is one, and single times say nothing here.
+            // Duplicate errors are harmless, and records ignore entry times.
             let other = fields[..place].iter().find(|(of, said, _)| of == field && said != value);
             if let Some((_, said, _)) = other.filter(|_| !matches!(field, Field::Error | Field::Time)) {
                 let name = field.name();
@@ -246,7 +244,7 @@ impl Record {
             return Err(Fault::new(at, format!("it returned at {returned}, before it was called at {call}")));
         }
         let outcome = match take(Field::Type) {
-            // Who says what went wrong says that nobody knows whether it happened.
+            // An error without an outcome is indeterminate.
             None | Some((Value::Nil, _)) if error.is_some() => Outcome::Info,
             None | Some((Value::Nil, _)) => Outcome::Ok,
             Some((Value::Bool(done), _)) => {
@@ -287,11 +285,11 @@ impl Record {
     }
 }
 
-/// A value from plain text, which has no types: a number, `true`, `nil`, a collection of EDN; anything else is a
-/// text, and nothing is nil.
+/// Infers a value from untyped text: a number, a boolean, `nil` or an EDN collection. Empty text is nil, and anything
+/// else is a string.
 ///
-/// Only what numbers are usually printed as is one, so that different texts stay different: `12e45678`, `1.10` and
-/// `0x1f` are names. `1.0` is 1, for tables write whole numbers so in columns with gaps.
+/// Only canonical spellings are numbers, so that distinct texts stay distinct: `12e45678`, `1.10` and `0x1f` are
+/// strings. `1.0` is 1, because table tools write integers that way in columns with missing values.
 pub(crate) fn plain(text: &str) -> Value {
     let text = text.trim();
     match text {

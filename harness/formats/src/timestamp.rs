@@ -120,13 +120,12 @@ impl fmt::Display for Stamp {
     }
 }
 
-/// How finely times are counted: in units of the text, cut into thousandths so many times. Times of seconds become
-/// nanoseconds.
+/// The time resolution: the input's unit divided by 1000 this many times. Seconds become nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fineness(pub(crate) u32);
 
 impl Fineness {
-    /// The finest in which times of this size can be counted, with room for later ones.
+    /// The finest resolution that represents times of this size, with headroom for later ones.
     fn finest(size: f64) -> Fineness {
         let fits = |fineness: &u32| size * (Fineness(*fineness).parts() as f64) < i64::MAX as f64 / 4.0;
         Fineness((0..=3).rev().find(fits).unwrap_or(0))
@@ -136,7 +135,8 @@ impl Fineness {
         1000_i64.pow(self.0)
     }
 
-    /// Which is needed for a time, if it has a fraction and this is the coarsest. `latest` is the greatest so far.
+    /// The resolution needed for `time`, refined only while still at the coarsest. `latest` is the greatest time so
+    /// far.
     pub(crate) fn needed(self, time: Stamp, latest: i64) -> Fineness {
         match time {
             Stamp::Part(scaled) if self.0 == 0 => {
@@ -146,7 +146,7 @@ impl Fineness {
         }
     }
 
-    /// A time as it is counted; `None` if it can't be.
+    /// Converts a time to this resolution. `None` on overflow.
     pub(crate) fn count(self, time: Stamp) -> Option<i64> {
         match time {
             Stamp::Whole(time) => time.checked_mul(self.parts()),
@@ -164,7 +164,7 @@ impl Fineness {
         ONE / i128::from(self.parts())
     }
 
-    /// By how much times that were counted in another have to be multiplied.
+    /// The multiplier that converts times from resolution `from`.
     pub(crate) fn factor(self, from: Fineness) -> i64 {
         self.parts() / from.parts()
     }

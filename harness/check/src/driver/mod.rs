@@ -56,7 +56,7 @@ pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory,
     Ok(CheckedHistory::new(ReadHistory { name, history: Some(history), bytes, took }, checked, settings.budget))
 }
 
-/// Pairs a report that no model made with an empty judgement.
+/// Pairs a report that no model produced with an empty [`ModelCheck`].
 fn untimed(report: Report) -> (Report, ModelCheck) {
     let judgement = ModelCheck { model: report.checker.to_string(), guess: None, took: Duration::ZERO };
     (report, judgement)

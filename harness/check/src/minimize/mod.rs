@@ -143,7 +143,7 @@ mod tests {
             does(0, "write", &value.to_string(), &value.to_string());
             does(1, "read", "nil", &value.to_string());
         }
-        // Stale: 39 was there.
+        // A stale read: the current value is 39.
         does(1, "read", "nil", "20");
         does(1, "read", "nil", "39");
         let left = reduced(&text, "register");
@@ -152,6 +152,6 @@ mod tests {
             left[0].starts_with("write 1") && left[1].starts_with("write 2") && left[2].starts_with("read"),
             "{left:?}"
         );
-        assert!(left[2].contains("\"1\""), "the older one was read: {left:?}");
+        assert!(left[2].contains("\"1\""), "the read must return the stale value: {left:?}");
     }
 }

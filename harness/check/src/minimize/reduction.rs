@@ -1,9 +1,8 @@
 //! Removes operations from an invalid history for as long as it stays invalid.
 //!
-//! An operation may only be left out if that can't make a valid history invalid, or the result would show
-//! something that never happened. These may: all operations on a key; whatever came after; an operation that
-//! only looks, or had no effect; and, where values mean nothing but themselves, a change that nobody who is left
-//! has seen. Where the end of a history decides, nothing is cut off, and reads stay.
+//! A removal must never make a valid history invalid, or the counterexample would show a violation that did not happen.
+//! Safe removals are: all operations on a key; a suffix; a read-only or failed operation; and, if values are opaque, a
+//! write that no remaining operation observed. Models that check the final state keep the suffix and the reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -13,14 +12,14 @@ use duress_core::history::{EventKind, Failed, Imported, Operation, Outcome, Valu
 
 use crate::Model;
 
-/// Models to which values mean nothing but themselves.
+/// Models that only compare values for equality.
 const OPAQUE: [&str; 7] =
     ["register", "cas-register", "multi-register", "linearizable", "set", "list-append", "rw-register"];
 
-/// The model whose values are texts that are read one behind the other.
+/// The model whose reads return concatenated strings.
 const TEXTS: &str = "kv";
 
-/// Models that ask for something to have happened in the end: the beginning of a valid history may be invalid.
+/// Models with eventual properties, for which a prefix of a valid history may be invalid.
 const EVENTUAL: [&str; 8] =
     ["set-final", "set-full", "set-replicas", "pn-counter", "total-queue", "exactly-once-queue", "kafka", "mutex-fair"];
 
@@ -32,11 +31,11 @@ pub(super) fn judged(judge: &Model, history: &Imported, time: Duration) -> Verdi
 pub(super) struct Reduction<'a> {
     judge: &'a Model,
     whole: &'a Imported,
-    /// Whether values mean nothing but themselves.
+    /// Whether the model only compares values for equality.
     pub(super) opaque: bool,
-    /// Which operations are left.
+    /// For each operation, whether it is retained.
     kept: Vec<bool>,
-    /// What ended at this entry or later has no end.
+    /// Completions at or after this entry index are dropped.
     cut: u64,
     until: Instant,
     pub(super) tries: u64,
@@ -49,7 +48,7 @@ impl<'a> Reduction<'a> {
         Reduction { judge, whole, opaque, kept, cut: u64::MAX, until: Instant::now() + time, tries: 0 }
     }
 
-    /// Whether it came to its end.
+    /// Runs all reduction passes. Returns whether they finished before the deadline.
     pub(super) fn all(&mut self) -> bool {
         self.keys();
         if EVENTUAL.contains(&self.judge.name()) {
@@ -60,7 +59,7 @@ impl<'a> Reduction<'a> {
         let mut size = count.div_ceil(2).max(1);
         loop {
             let mut smaller = false;
-            // From the end: what was seen last frees what was written before.
+            // Go backwards: removing a read makes earlier writes removable.
             for from in (0..count).step_by(size).collect::<Vec<_>>().into_iter().rev() {
                 if Instant::now() >= self.until {
                     return false;
@@ -74,7 +73,7 @@ impl<'a> Reduction<'a> {
         }
     }
 
-    /// Leaves only the key on which it goes wrong, where one does.
+    /// Bisects the keys to find one that is invalid on its own.
     fn keys(&mut self) {
         let operations = &self.whole.operations;
         if operations.iter().any(|operation| operation.op.key.is_none()) {
@@ -100,7 +99,7 @@ impl<'a> Reduction<'a> {
         }
     }
 
-    /// Leaves out what came after it had gone wrong.
+    /// Removes the suffix after the violation.
     fn end(&mut self) {
         let (mut low, mut high) = (0, self.whole.entries + 1);
         while high - low > 1 && Instant::now() < self.until {
@@ -111,7 +110,7 @@ impl<'a> Reduction<'a> {
         }
     }
 
-    /// Leaves out those of these operations that may be, if it is still invalid then.
+    /// Removes the removable operations in `range`, provided that the history stays invalid.
     fn without(&mut self, range: std::ops::Range<usize>) -> bool {
         let mut kept = self.kept.clone();
         let free = |operation: &Operation| {
@@ -119,23 +118,23 @@ impl<'a> Reduction<'a> {
             looks || operation.outcome == Outcome::Fail
         };
         range.clone().filter(|at| free(&self.whole.operations[*at])).for_each(|at| kept[at] = false);
-        // Who saw that a value was not there may have seen any other.
+        // A failure that asserts the absence of one value may have observed any other.
         let asserts = |(operation, kept): (&Operation, &bool)| *kept && operation.outcome == Outcome::Fail;
         let asserted =
             self.whole.conventions.failed == Failed::Assert && self.whole.operations.iter().zip(&kept).any(asserts);
         let texts = self.judge.built_in_name() == Some(TEXTS);
         if (self.opaque || texts) && !asserted {
-            // In reverse: a cas has seen what was written before it.
+            // Go backwards, because a cas observes earlier writes.
             let mut seen = self.seen(&kept);
             for at in range.clone().rev().filter(|at| self.kept[*at]) {
                 let operation = &self.whole.operations[at];
-                // What takes away is seen by those who see nothing.
+                // Empty reads observe removals implicitly.
                 if !kept[at] || matches!(operation.op.name(), "remove" | "delete") {
                     continue;
                 }
                 let own = observed(operation, self.cut);
                 let written = written(operation);
-                // Keywords are not followed, and nil may be read as anything empty.
+                // Keywords are not tracked, and nil may be read as any empty value.
                 let unseen = written.iter().any(|value| !value.is_nil())
                     && written.iter().all(|value| {
                         if let (true, Value::Text(part)) = (texts, value) {
@@ -155,7 +154,7 @@ impl<'a> Reduction<'a> {
         kept != self.kept && self.attempt(kept, self.cut)
     }
 
-    /// How often each value was seen by those that are left.
+    /// The number of times that the retained operations observed each value.
     fn seen(&self, kept: &[bool]) -> BTreeMap<Value, usize> {
         let mut seen = BTreeMap::new();
         for (operation, _) in self.whole.operations.iter().zip(kept).filter(|(_, kept)| **kept) {
@@ -175,7 +174,7 @@ impl<'a> Reduction<'a> {
         invalid
     }
 
-    /// What is left.
+    /// The reduced history.
     pub(super) fn history(&self) -> Imported {
         let cut = |operation: &Operation| {
             let mut operation = operation.clone();
@@ -212,7 +211,7 @@ impl<'a> Reduction<'a> {
     }
 }
 
-/// The numbers, texts and nils in a value.
+/// Collects the numbers, strings and nils in a value.
 fn leaves(value: &Value, found: &mut Vec<Value>) {
     match value {
         Value::Vector(items) | Value::Set(items) => items.iter().for_each(|item| leaves(item, found)),
@@ -226,20 +225,20 @@ fn leaves(value: &Value, found: &mut Vec<Value>) {
     }
 }
 
-/// What an operation may have put there.
+/// The values that an operation may have written.
 fn written(operation: &Operation) -> Vec<Value> {
     let mut found = Vec::new();
     leaves(&operation.op.value, &mut found);
     found
 }
 
-/// What an operation has seen: its result and, of a cas, what it compared with.
+/// The values that an operation observed: its result, and the expected value of a cas.
 fn observed(operation: &Operation, cut: u64) -> Vec<Value> {
     let mut found = Vec::new();
     let over = operation.completed.is_some_and(|end| end.index < cut);
     let looked = operation.op.f.reads() || operation.result.as_ref() != Some(&operation.op.value);
     if let (true, true, Some(result)) = (over, looked, &operation.result) {
-        // Yes or no is said of what was asked for.
+        // A boolean result is an observation of the argument.
         if matches!(result, Value::Bool(_)) {
             leaves(&operation.op.value, &mut found);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_core::history::{EventKind, Imported, Value};
 
-/// a, b, …, z, a2, b2, …: the text of a number from 1 on.
+/// Maps 1, 2, … to a, b, …, z, a2, b2, ….
 fn letters(number: u32) -> String {
     let letter = char::from(b'a' + ((number - 1) % 26) as u8);
     match (number - 1) / 26 {
@@ -13,7 +13,7 @@ fn letters(number: u32) -> String {
     }
 }
 
-/// The same with small numbers for numbers and letters for texts, each for the same one.
+/// Consistently replaces integers with small ones, and strings with letters.
 pub(super) fn renamed(history: &Imported) -> Imported {
     let mut names: BTreeMap<Value, Value> = BTreeMap::new();
     let mut history = history.clone();

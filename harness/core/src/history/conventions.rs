@@ -12,8 +12,8 @@ impl Conventions {
         }
     }
 
-    /// The defaults of a format for these operations. A nil read tells nothing in Knossos's register histories, and
-    /// in a history without any values, which must not pass for valid.
+    /// The defaults of a format for these operations. A nil read is unconstrained in Knossos's register histories, and
+    /// in a history without any values, which must not pass as valid.
     pub fn for_operations(format: Format, operations: &[Operation]) -> Conventions {
         let default = Conventions::of(format);
         let is_knossos = default.nil_read == NilRead::Unknown && operations.iter().all(is_on_registers);
@@ -39,7 +39,7 @@ pub fn lacks_values(operations: &[Operation]) -> bool {
         && operations.iter().any(|o| only_gives(&o.op.f) && o.outcome == Outcome::Ok)
 }
 
-/// Whether a name is one of those that people have for putting something into a collection.
+/// Whether `name` is a common name for inserting into a collection.
 pub fn puts_in(name: &str) -> bool {
     const NAMES: [&str; 17] = [
         "addfirst",
@@ -75,8 +75,7 @@ pub fn repeats(function: &Function) -> bool {
     }
 }
 
-/// Whether an operation takes nothing and only gives something back, so that the one value that stands
-/// with it is its result.
+/// Whether a function takes no argument, so that a lone recorded value is its result.
 #[inline]
 pub fn only_gives(function: &Function) -> bool {
     match function {
@@ -89,7 +88,7 @@ pub fn only_gives(function: &Function) -> bool {
     }
 }
 
-/// A name without what only some spell: `try-lock`, `try_lock` and `tryLock` are one.
+/// Normalizes case and punctuation, so that `try-lock`, `try_lock` and `tryLock` are equal.
 pub fn plain(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }

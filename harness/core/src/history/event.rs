@@ -1,4 +1,4 @@
-//! One thing that happened in a run.
+//! The events of a run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,17 +8,17 @@ use smol_str::SmolStr;
 
 use crate::history::{Host, Op, Process, Time, Value};
 
-/// One thing that happened, and when. Events of a history are in the order of their times.
+/// A timestamped event. The events of a history are sorted by time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// When it happened.
+    /// The time of the event.
     pub time: Time,
-    /// What happened.
+    /// The payload.
     #[serde(flatten)]
     pub kind: EventKind,
 }
 
-/// What can happen.
+/// The type and payload of an event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
 pub enum EventKind {
@@ -26,26 +26,26 @@ pub enum EventKind {
     Header(Header),
     /// A process begins an operation.
     Invoke(Invocation),
-    /// An operation is over.
+    /// An operation completes.
     Complete(Completion),
-    /// A fault was applied or healed.
+    /// A fault was injected or healed.
     Fault(FaultEvent),
-    /// What was measured of a fault.
+    /// Measurements that verify a fault.
     Evidence(Evidence),
-    /// A node said something of itself out of band.
+    /// A node reported its state out of band.
     Observation(NodeReport),
-    /// Something else that a node said of itself, or that was observed of it.
+    /// Any other observation of a node.
     Fact(Fact),
-    /// A figure that is measured again and again.
+    /// A sample of a periodic metric.
     Sample(Sample),
     /// The run enters a phase.
     Phase {
-        /// Which one.
+        /// The new phase.
         phase: Phase,
     },
 }
 
-/// What the run is, as far as judging its history needs it.
+/// The run metadata that checkers need.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The version of the history's format.
@@ -68,37 +68,37 @@ impl Header {
     pub const VERSION: u32 = 2;
 }
 
-/// Who a process is.
+/// The placement of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Client {
-    /// The client host that it runs on.
+    /// The client host that runs the process.
     pub host: Host,
-    /// The node that it asks first.
+    /// The node that the process contacts first.
     pub node: Host,
 }
 
 /// The beginning of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invocation {
-    /// Who asks.
+    /// The invoking process.
     pub process: Process,
-    /// Where it runs and whom it asks, when that is known.
+    /// The placement of the process, if known.
     #[serde(flatten, skip_serializing_if = "Option::is_none", default)]
     pub client: Option<Client>,
-    /// What is asked.
+    /// The requested operation.
     #[serde(flatten)]
     pub op: Op,
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It did not happen and never will.
+    /// The operation did not take effect and never will.
     Fail,
-    /// Nobody knows.
+    /// The outcome is indeterminate.
     Info,
 }
 
@@ -116,23 +116,23 @@ impl fmt::Display for Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "stored::Completion")]
 pub struct Completion {
-    /// Who asked.
+    /// The invoking process.
     pub process: Process,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
-    /// What was asked.
+    /// The requested operation.
     #[serde(flatten)]
     pub op: Op,
-    /// What it gave back, if it happened; `nil` is nothing but success, or a value that is `nil`.
+    /// The result of a successful operation. `nil` is either a bare acknowledgement or a nil value.
     #[serde(skip_serializing_if = "Value::is_nil")]
     pub result: Value,
-    /// Why it did not succeed: a short stable name such as `timeout` or `lock-held`.
+    /// The cause of failure: a short stable name such as `timeout` or `lock-held`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<SmolStr>,
     /// The node that answered.
     #[serde(rename = "by", skip_serializing_if = "Option::is_none")]
     pub node: Option<Host>,
-    /// The term in which it answered.
+    /// The term of the responding node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
 }
@@ -189,13 +189,13 @@ mod stored {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stage {
-    /// The fault has been applied: in force from here on.
+    /// The fault has been injected and is now active.
     Start,
-    /// The fault has been healed: no longer in force.
+    /// The fault has been healed.
     End,
 }
 
-/// A fault was applied or healed.
+/// A fault was injected or healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultEvent {
     /// Names the fault within the run; its start, end and evidence share it.
@@ -204,7 +204,7 @@ pub struct FaultEvent {
     pub stage: Stage,
     /// `partition`, `crash`, `pause`, ….
     pub kind: SmolStr,
-    /// The fault in words: "partition: n1 | n2 n3".
+    /// A description, such as "partition: n1 | n2 n3".
     pub what: String,
     /// The hosts that were hit.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -214,52 +214,52 @@ pub struct FaultEvent {
     pub links: Vec<(Host, Host)>,
 }
 
-/// Whether the hosts of a fault of this kind have no process from its start to its end. That goes for faults that
-/// nobody scheduled too: a node that was shut off by another, has ended, or has halted for its disk.
+/// Whether a fault of this kind leaves its hosts without a running process for its whole duration. This includes
+/// unscheduled faults: a node was fenced, exited, or halted on a disk error.
 pub fn takes_down(kind: &str) -> bool {
     matches!(kind, "crash" | "power-loss" | "shutdown" | "new-address" | "fence" | "exit" | "halt")
 }
 
-/// Whether a fault of this kind ends the processes of its hosts, and with them all that they believed. They may run
-/// again before its end; see [`takes_down`].
+/// Whether a fault of this kind kills the processes of its hosts, losing their in-memory state. They may restart before
+/// the fault ends; see [`takes_down`].
 pub fn kills(kind: &str) -> bool {
     takes_down(kind) || kind == "crash-loop"
 }
 
-/// What was measured of a fault: it took effect, or it was healed, or not.
+/// Measurements that show whether a fault took effect or was healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Which fault.
+    /// The fault's ID.
     pub fault: u64,
-    /// After which of its stages this was measured.
+    /// The stage after which the measurement was taken.
     pub stage: Stage,
-    /// Whether the measurement shows what the stage claims.
+    /// Whether the measurement verifies the stage.
     pub proven: bool,
-    /// The measurement in words.
+    /// A description of the measurement.
     pub what: String,
-    /// The measurement in numbers, such as `frames_dropped`.
+    /// The measured metrics, such as `frames_dropped`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub measured: BTreeMap<SmolStr, f64>,
 }
 
-/// What a node said of itself.
+/// A node's self-reported state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeReport {
-    /// Which node.
+    /// The reporting node.
     pub node: Host,
-    /// Its role, where it has one: `leader`, `backup`, ….
+    /// The node's role, if any: `leader`, `backup`, ….
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub role: Option<SmolStr>,
-    /// Whether it believes that it leads.
+    /// Whether the node considers itself the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub leads: bool,
-    /// Its term, view or ballot.
+    /// The node's term, view or ballot.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub term: Option<u64>,
-    /// Whom it takes for the leader.
+    /// The leader known to this node.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub leader: Option<Host>,
-    /// A position of its log.
+    /// An index in the node's log.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub index: Option<u64>,
     /// Digest of everything committed up to `index`.
@@ -267,28 +267,27 @@ pub struct NodeReport {
     pub digest: Option<u64>,
 }
 
-/// Something that a node said of itself, or that was observed of it, out of band: that it is in the
-/// critical section, that it decided commit, that it holds token 7. What many systems have (roles,
-/// terms, digests) is a [`NodeReport`].
+/// A free-form out-of-band observation: for example, that a node is in the critical section, decided to commit, or
+/// holds token 7. Roles, terms and digests belong in a [`NodeReport`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fact {
-    /// Which node.
+    /// The observed node.
     pub node: Host,
-    /// What it is about: a short stable name such as `holds-token`.
+    /// A short stable name such as `holds-token`.
     pub what: SmolStr,
-    /// What it says.
+    /// The observed value.
     #[serde(default)]
     pub value: Value,
 }
 
-/// A figure of a host that is measured again and again, whatever happens to it.
+/// A sample of a host metric that is measured periodically, regardless of faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
-    /// Whose.
+    /// The measured host.
     pub host: Host,
-    /// What is measured: a short stable name such as `syncs`.
+    /// The metric's short stable name, such as `syncs`.
     pub what: SmolStr,
-    /// How much it was; of what is counted, since the run began.
+    /// The measured value. Counters are cumulative since the start of the run.
     pub value: f64,
 }
 

@@ -1,12 +1,12 @@
 //! The names of the history formats. Their readers and writers are in `duress-formats`.
 
-/// A way of writing a history down.
+/// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Format {
-    /// Our own, one JSON object per line: the events of [`crate::history::jsonl`].
+    /// The native format, one JSON object per line: the events of [`crate::history::jsonl`].
     JsonLines,
-    /// Operation maps in JSON, one after the other or in one array. elle-cli's users have it; ours
-    /// for operations of any model.
+    /// Operation maps in JSON, concatenated or in one array. Used by elle-cli, and by Duress for operations of any
+    /// model.
     Json,
     /// Operation maps in EDN, one after the other or in one vector or list. Jepsen, Knossos,
     /// Maelstrom and elle-cli write it.
@@ -19,17 +19,17 @@ pub enum Format {
     Porcupine,
     /// One record per operation, with the times of its call and return, in JSON.
     Records,
-    /// The same as comma-separated values.
+    /// One record per operation, as comma-separated values.
     Csv,
     /// Calls and returns of methods, a line each: `[1] call push(5)`. Violat and LiMo write it.
     Calls,
     /// `operation value start end`, a line per operation. PolyLin writes it.
     Intervals,
-    /// Transactions on registers, `w(key,value,session,transaction)` a line. Plume and PolySI have it.
+    /// Register transactions, one `w(key,value,session,transaction)` per line. Used by Plume and PolySI.
     Plume,
-    /// The same in blocks: a line of `-` between transactions, one of `=` between sessions. AWDIT's tests.
+    /// Register transactions separated by lines of `-`, with lines of `=` between sessions. Used by AWDIT's tests.
     Sessions,
-    /// The same as DBCop's `history.bincode`, which is told by its bytes when it is read.
+    /// Register transactions in DBCop's `history.bincode`, which is detected by content.
     DbCop,
 }
 
@@ -51,12 +51,12 @@ impl Format {
         Format::DbCop,
     ];
 
-    /// Whether histories can be written so, and not only read.
+    /// Whether this format has a writer.
     pub fn can_be_written(self) -> bool {
         !matches!(self, Format::Records | Format::Csv | Format::Calls | Format::Intervals)
     }
 
-    /// Its short stable name.
+    /// The format's short stable name.
     pub fn name(self) -> &'static str {
         match self {
             Format::JsonLines => "jsonl",
@@ -75,12 +75,12 @@ impl Format {
         }
     }
 
-    /// The format of a name.
+    /// Looks up a format by name.
     pub fn named(name: &str) -> Option<Format> {
         Format::ALL.into_iter().find(|format| format.name() == name)
     }
 
-    /// What it is, in a line.
+    /// A one-line description.
     pub fn about(self) -> &'static str {
         match self {
             Format::JsonLines => "Duress's own events, one JSON object per line (a run's history.jsonl)",

@@ -1,6 +1,6 @@
-//! The stored form: one event per line, as JSON.
+//! The storage format: one JSON event per line.
 //!
-//! What takes the time here isn't generic: that would be compiled where it is called, and the command line's crate isn't
+//! The hot functions are not generic, because generic code is compiled in the caller's crate and the CLI crate is not
 //! optimised.
 
 use std::io::{self, BufRead, Write};
@@ -9,10 +9,10 @@ use thiserror::Error;
 
 use crate::history::{Event, EventKind, Header};
 
-/// No line may be longer than this.
+/// The maximum line length in bytes.
 pub const MAX_LINE: usize = 16 << 20;
 
-/// Why a history can't be read.
+/// An error reading a stored history.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The file can't be read.
@@ -21,14 +21,14 @@ pub enum ReadError {
     /// A line is not an event.
     #[error("line {line}, column {column}: {reason}")]
     Line {
-        /// From one.
+        /// The line number, starting at 1.
         line: usize,
-        /// From one.
+        /// The column, starting at 1.
         column: usize,
-        /// What is wrong.
+        /// The parse error.
         reason: String,
     },
-    /// A newer program wrote it.
+    /// The history has a newer format version.
     #[error("the history has format version {found}; this program reads up to {}", Header::VERSION)]
     Version {
         /// The version in the header.
@@ -51,16 +51,16 @@ pub fn write(event: &Event, to: &mut Vec<u8>) -> io::Result<()> {
     to.write_all(b"\n")
 }
 
-/// The event of one line.
+/// Parses one line as an event.
 pub fn event(line: &[u8]) -> serde_json::Result<Event> {
     match std::str::from_utf8(line) {
-        // Then no text in it has to be checked again.
+        // Validating UTF-8 once spares the parser from validating each string.
         Ok(text) => serde_json::from_str(text),
         Err(error) => Err(serde::de::Error::custom(error)),
     }
 }
 
-/// Reads a history to its last complete line. Blank lines are passed over.
+/// Reads a history up to its last complete line, skipping blank lines.
 pub fn read(mut from: impl BufRead) -> Result<Stored, ReadError> {
     read_lines(&mut from)
 }
@@ -97,7 +97,7 @@ fn read_lines(mut from: &mut dyn BufRead) -> Result<Stored, ReadError> {
     }
 }
 
-/// The error without its position, which we give in our own words.
+/// The error message without its position, which is reported separately.
 #[doc(hidden)]
 pub fn message(error: &serde_json::Error) -> String {
     let text = error.to_string();

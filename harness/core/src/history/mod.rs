@@ -1,9 +1,8 @@
-//! The history of a run: what was asked and answered, what was done to the cluster, and what the
-//! nodes said of themselves, in one order.
+//! The history of a run: operations, faults and node observations in a single order.
 //!
-//! This crate knows nothing of how a history comes about or how it is judged. [`Event`] is the
-//! unit; [`jsonl`] is the stored form, one JSON object per line, readable after any crash up to
-//! the last complete line. `duress-formats` reads the histories of other tools.
+//! This module is independent of how histories are produced and checked. A history is a sequence of [`Event`]s. The
+//! storage format, [`jsonl`], stays readable up to the last complete line after a crash. `duress-formats` reads the
+//! histories of other tools.
 
 pub mod conventions;
 mod event;

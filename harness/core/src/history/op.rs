@@ -1,4 +1,4 @@
-//! Operations: what was asked, by name, of which key, with which value.
+//! Operation requests: a function, an optional key and a value.
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ use crate::history::Value;
 #[serde(transparent)]
 pub struct Process(pub u64);
 
-/// What an operation does, by the name that histories give it (Jepsen's `:f`). The names that many
-/// workloads share are known by themselves; any other is [`Function::Other`].
+/// The function of an operation (Jepsen's `:f`). Common names have their own variants; the rest are
+/// [`Function::Other`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Function {
     /// `read`, also `r`.
@@ -51,7 +51,7 @@ pub enum Function {
     Other(SmolStr),
 }
 
-/// Whether a name is one word that begins in upper case, or all of it is.
+/// Whether `name` is a single capitalized or upper-case word.
 fn is_one_word(name: &str) -> bool {
     let (first, rest) = name.split_at(usize::from(name.starts_with(|c: char| c.is_ascii_uppercase())));
     let all = |is: fn(&u8) -> bool| rest.as_bytes().iter().all(is);
@@ -59,7 +59,7 @@ fn is_one_word(name: &str) -> bool {
 }
 
 impl Function {
-    /// The function of a name.
+    /// Parses a function name.
     #[inline]
     pub fn named(name: &str) -> Function {
         match name {
@@ -78,7 +78,7 @@ impl Function {
             "txn" => Function::Txn,
             "transfer" => Function::Transfer,
             "generate" => Function::Generate,
-            // `Put`, `GET`: as other languages have them. `tryLock` is of more than one word.
+            // Normalize spellings such as `Put` and `GET`, but not multi-word names such as `tryLock`.
             other if is_one_word(other) => Function::named(&other.to_ascii_lowercase()),
             other => Function::Other(other.into()),
         }
@@ -89,7 +89,7 @@ impl Function {
         Function::Other(SmolStr::new_static(name))
     }
 
-    /// Its name.
+    /// The function's name.
     #[inline]
     pub fn name(&self) -> &str {
         match self {
@@ -112,13 +112,13 @@ impl Function {
         }
     }
 
-    /// Whether it asks without changing anything.
+    /// Whether the function is a read.
     #[inline]
     pub fn reads(&self) -> bool {
         matches!(self, Function::Read | Function::Get)
     }
 
-    /// Whether it changes something and gives nothing back, so that its success says it all.
+    /// Whether the function mutates state and returns no result.
     fn only_changes(&self) -> bool {
         match self {
             Function::Write
@@ -168,26 +168,26 @@ impl<'de> Deserialize<'de> for Function {
     }
 }
 
-/// What an operation asks, in the form that every history has it.
+/// An operation request in the form common to all histories.
 ///
-/// Workloads have typed operations of their own and convert here, once; judges read what they know
-/// by its name. Which key and which value a name takes is said by the workload and by the judges
-/// that know it: a cas has `[from to]`, a transaction a list of micro-operations, and so on.
+/// Workloads convert their typed operations to this form once, and checkers interpret it by function name. The workload
+/// and its checkers define the key and value of each function: a cas has `[from to]`, a transaction a list of
+/// micro-operations, and so on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Op {
-    /// What it does.
+    /// The function.
     pub f: Function,
-    /// Of which register, lock, queue, …; none where there is only one.
+    /// The register, lock, queue or other object. `None` if there is only one.
     pub key: Option<Value>,
-    /// With what.
+    /// The argument.
     pub value: Value,
 }
 
-/// The keys of what the harness itself asks, to see whether a target serves, begin so. No workload's do.
+/// The key prefix reserved for the harness's availability probes.
 pub const PROBES: &str = "probe-";
 
 impl Op {
-    /// Whether the harness asked it, and no workload.
+    /// Whether this is an availability probe rather than a workload operation.
     pub fn is_probe(&self) -> bool {
         self.key_text().is_some_and(|key| key.starts_with(PROBES))
     }
@@ -207,8 +207,7 @@ impl Op {
         self.f.name()
     }
 
-    /// Whether it changes something and gives nothing back, so that its success says it all. A transaction
-    /// does if all its steps do.
+    /// Whether the operation mutates state and returns no result. A transaction qualifies if all its steps do.
     pub fn only_changes(&self) -> bool {
         let writes = |step: &Value| match step.as_sequence() {
             Some([Value::Keyword(name) | Value::Text(name), ..]) => matches!(name.as_str(), "w" | "write" | "append"),
@@ -220,14 +219,14 @@ impl Op {
         }
     }
 
-    /// What a success without a result says: of what [only changes something](Op::only_changes) that it was done
-    /// as asked, which is the argument, as Jepsen repeats it; of anything else that nothing came back.
+    /// The implied result of a success without one: the argument for a [write-only](Op::only_changes) operation, as
+    /// Jepsen echoes it, and nil otherwise.
     #[inline]
     pub fn unsaid(&self) -> &Value {
         if self.only_changes() { &self.value } else { &Value::Nil }
     }
 
-    /// What it gave back, in words: `ok`, `token 3`, `17 elements`, or the value.
+    /// Renders a result: `ok`, `token 3`, `17 elements`, or the value.
     pub fn answer(&self, result: &Value) -> String {
         match (&self.f, result) {
             (f, Value::Nil) if !f.reads() => "ok".into(),
@@ -241,7 +240,7 @@ impl Op {
         }
     }
 
-    /// The key as text, where it is one.
+    /// The key, if it is a string.
     pub fn key_text(&self) -> Option<&SmolStr> {
         match &self.key {
             Some(Value::Text(key)) => Some(key),
@@ -251,8 +250,8 @@ impl Op {
 }
 
 impl fmt::Display for Op {
-    /// `read x`, `write x = 3`, `cas x 1 -> 2`, `acquire l for 500 ms`, `release l token 3`, …:
-    /// the values of a map after the names that have a phrase, others as they are written.
+    /// Formats as `read x`, `write x = 3`, `cas x 1 -> 2`, `acquire l for 500 ms` or `release l token 3`. Other values
+    /// are printed verbatim.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
         match &self.key {
@@ -275,7 +274,7 @@ impl fmt::Display for Op {
 }
 
 impl Serialize for Op {
-    /// As text: a map of `f`, and of `key` and `value` where there are any. Binary: all three.
+    /// Text formats get a map of `f` and, if present, `key` and `value`. Binary formats get all three.
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         use serde::ser::SerializeMap;
         if !serializer.is_human_readable() {
@@ -303,8 +302,7 @@ impl<'de> Deserialize<'de> for Op {
     }
 }
 
-/// Operations as they are stored: those of format 2 as they are, those of format 1, which was a
-/// closed list of nine, by their fields.
+/// Deserializes stored operations, including the nine fixed operation types of format 1.
 mod stored {
     use serde::Deserialize;
     use smol_str::SmolStr;
@@ -335,7 +333,7 @@ mod stored {
         work_ms: Option<Value>,
     }
 
-    /// A field that is there, though it be null.
+    /// Distinguishes a null field from a missing one.
     fn given<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
         Value::deserialize(deserializer).map(Some)
     }

@@ -1,24 +1,22 @@
-//! Operations, from invocation to completion, whatever the history they are from.
+//! Paired operations, independent of the history's format.
 
 use smol_str::SmolStr;
 
 use crate::history::{Client, Function, Host, Op, Outcome, Process, Time, Value};
 
-/// When something happened, in the three ways that a history can tell.
+/// The position of an entry: its index, time and line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// Its position among all entries of the history, from zero. This alone is the order of the
-    /// history.
+    /// The zero-based index among all entries. This alone defines the order of the history.
     pub index: u64,
-    /// Nanoseconds since the run began, if the history says so. In histories made elsewhere not
-    /// always ascending.
+    /// Nanoseconds since the start of the run, if recorded. Not always monotonic in imported histories.
     pub time_ns: Option<i64>,
-    /// The line on which it begins, from one; zero if the whole history stands on one line.
+    /// The entry's first line, starting at 1. Zero if the whole history is on one line.
     pub line: usize,
 }
 
 impl Moment {
-    /// Where it stands in the text: `line 4`, or `entry 4` where lines tell nothing.
+    /// The source location: `line 4`, or `entry 4` if there are no line numbers.
     pub fn place(&self) -> String {
         match self.line {
             0 => format!("entry {}", self.index + 1),
@@ -26,7 +24,7 @@ impl Moment {
         }
     }
 
-    /// The time since the run began; zero if the history doesn't say, or says that it was before.
+    /// The time since the start of the run. Zero if missing or negative.
     pub fn time(&self) -> Time {
         Time(self.time_ns.and_then(|nanos| u64::try_from(nanos).ok()).unwrap_or_default())
     }
@@ -35,79 +33,78 @@ impl Moment {
 /// One operation of a client, from invocation to completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Who asked.
+    /// The invoking process.
     pub process: Process,
-    /// Where it ran and whom it asked first, when that is known.
+    /// The placement of the process, if known.
     pub client: Option<Client>,
-    /// What was asked.
+    /// The request.
     pub op: Op,
-    /// What it gave back, if it happened. What only changes something has its argument here, as Jepsen
-    /// repeats it ([`Op::unsaid`]).
+    /// The result of a successful operation. A write-only operation echoes its argument, as in Jepsen ([`Op::unsaid`]).
     pub result: Option<Value>,
-    /// When it was asked.
+    /// The moment of invocation.
     pub invoked: Moment,
-    /// When it ended; `None` if its end was never recorded.
+    /// The moment of completion, if recorded.
     pub completed: Option<Moment>,
-    /// How it ended; an end never recorded counts as [`Outcome::Info`].
+    /// The outcome. A missing completion counts as [`Outcome::Info`].
     pub outcome: Outcome,
-    /// Why it did not succeed: Jepsen's `:error`, or a completion's value such as `:timed-out`.
+    /// The cause of failure: Jepsen's `:error`, or a completion's value such as `:timed-out`.
     pub error: Option<Value>,
     /// The node that answered.
     pub node: Option<Host>,
-    /// The term in which it answered.
+    /// The term of the responding node.
     pub term: Option<u64>,
-    /// When it took effect by the system's own account: a commit timestamp or version, larger ones later.
+    /// The commit timestamp or version that the system reported. Larger values are later.
     pub committed: Option<i64>,
 }
 
-/// What a successful read of `nil` tells.
+/// The meaning of a successful read of `nil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NilRead {
     /// The register had no value.
     Unset,
-    /// Nothing: what was read is not known.
+    /// The value that was read is unknown.
     Unknown,
 }
 
-/// What a failed operation tells.
+/// The meaning of a failed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Failed {
-    /// Only that it had no effect.
+    /// The operation had no effect and carries no other information.
     Drop,
-    /// A failed cas that gives no error also says that the register did not hold its `from`.
+    /// A failed cas without an error also asserts that the register did not hold `from`.
     Assert,
 }
 
-/// What the two ambiguous cases mean in one history.
+/// A history's interpretation of nil reads and failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Conventions {
-    /// What a read of `nil` tells.
+    /// The meaning of a read of `nil`.
     pub nil_read: NilRead,
-    /// What a failure tells.
+    /// The meaning of a failure.
     pub failed: Failed,
 }
 
 impl Conventions {
-    /// Those of our own histories.
+    /// The conventions of native histories.
     pub const OWN: Conventions = Conventions { nil_read: NilRead::Unset, failed: Failed::Drop };
 }
 
-/// What is known of an operation's effect, by a history's conventions.
+/// The known effect of an operation under a history's conventions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Known<'a> {
-    /// It happened, and gave this back.
+    /// The operation took effect and returned this value.
     Happened(&'a Value),
-    /// It happened now or later, or never.
+    /// The operation may take effect at any time after its invocation, or never.
     Maybe,
-    /// It had no effect, and the register did not hold this value at some moment between
-    /// invocation and completion.
+    /// The operation had no effect, and the register did not hold this value at some moment between invocation and
+    /// completion.
     NotHeld(&'a Value),
-    /// It had no effect and tells nothing.
+    /// The operation had no effect and carries no information.
     Nothing,
 }
 
 impl Operation {
-    /// Where it stands in the text: `line 4`, `lines 4 to 9`, `entries 4 to 9`.
+    /// The source location: `line 4`, `lines 4 to 9` or `entries 4 to 9`.
     pub fn place(&self) -> String {
         match (self.invoked, self.completed) {
             (Moment { line: 0, index, .. }, Some(end)) => format!("entries {} to {}", index + 1, end.index + 1),
@@ -116,7 +113,7 @@ impl Operation {
         }
     }
 
-    /// What the operation tells a judge. `Nothing` can be left out of any search.
+    /// The operation's effect, for checkers. Searches can omit `Nothing`.
     pub fn known(&self, conventions: Conventions) -> Known<'_> {
         match (self.outcome, &self.op.f, &self.result) {
             (Outcome::Ok, function, Some(Value::Nil))
@@ -128,7 +125,7 @@ impl Operation {
             (Outcome::Ok, _, None) => Known::Happened(&Value::Nil),
             (Outcome::Info, function, _) if function.reads() => Known::Nothing,
             (Outcome::Info, ..) => Known::Maybe,
-            // A cas that failed for want of an answer (`:timed-out`) saw nothing.
+            // A cas that failed with an error such as `:timed-out` observed nothing.
             (Outcome::Fail, Function::Cas, _) if conventions.failed == Failed::Assert && self.error.is_none() => {
                 match self.op.value.as_sequence() {
                     Some([from, _]) => Known::NotHeld(from),
@@ -139,22 +136,22 @@ impl Operation {
         }
     }
 
-    /// The time at which it was asked.
+    /// The time of invocation.
     pub fn began(&self) -> Time {
         self.invoked.time()
     }
 
-    /// The time at which it ended; `None` if its end was never recorded.
+    /// The time of completion, if recorded.
     pub fn ended(&self) -> Option<Time> {
         self.completed.map(|moment| moment.time())
     }
 
-    /// The key as text, where it is one.
+    /// The key, if it is a string.
     pub fn key(&self) -> Option<&SmolStr> {
         self.op.key_text()
     }
 
-    /// Why it did not succeed, as a short name.
+    /// The short name of the error, if any.
     pub fn error_name(&self) -> Option<&str> {
         match self.error.as_ref()? {
             Value::Keyword(name) | Value::Text(name) | Value::Symbol(name) => Some(name),

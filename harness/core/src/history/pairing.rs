@@ -1,4 +1,4 @@
-//! Invocations and completions, put together.
+//! Pairs invocations with completions.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use crate::history::{Event, EventKind, Moment, Operation, Outcome, Process, Time
 /// A history that no run can have produced. Positions count events from zero.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Malformed {
-    /// A process began an operation while another of its was in progress.
+    /// A process invoked an operation while its previous one was pending.
     #[error("event {at}: process {process} invokes an operation while its last one (event {earlier}) is still in progress", process = process.0)]
     Overlapping {
         /// Position of the second invocation.
         at: usize,
         /// Position of the first.
         earlier: usize,
-        /// Whose.
+        /// The offending process.
         process: Process,
     },
     /// A completion without an invocation.
@@ -24,17 +24,17 @@ pub enum Malformed {
     NotInvoked {
         /// Position of the completion.
         at: usize,
-        /// Whose.
+        /// The offending process.
         process: Process,
     },
-    /// A completion of something else than was invoked.
+    /// A completion that does not match its invocation.
     #[error("event {at}: process {process} completes another operation than it invoked at event {earlier}", process = process.0)]
     Different {
         /// Position of the completion.
         at: usize,
         /// Position of the invocation.
         earlier: usize,
-        /// Whose.
+        /// The offending process.
         process: Process,
     },
     /// Time ran backwards.
@@ -45,8 +45,7 @@ pub enum Malformed {
     },
 }
 
-/// The operations of a history, in the order of their invocations. Lines are those that the events
-/// have when they are stored.
+/// Pairs events into operations, in invocation order. Line numbers refer to the stored history.
 pub fn operations(events: &[Event]) -> Result<Vec<Operation>, Malformed> {
     let mut found: Vec<Operation> = Vec::new();
     // process → (position of its invocation, index in `found`)

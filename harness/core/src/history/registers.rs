@@ -1,27 +1,25 @@
-//! Histories of registers in plain numbers: what a long history is read into, and judged in, without
-//! a second copy.
+//! Register histories encoded as integers. Long histories are parsed into this form and checked without a second copy.
 
-/// What an operation did to a register, if it took effect. Values are numbers that stand for
-/// values; only which are equal matters.
+/// The effect of an operation on a register. Values are encoded as integers and only compared for equality.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Action {
-    /// It read this.
+    /// A read of this value.
     Read(u32),
-    /// It set this.
+    /// A write of this value.
     Write(u32),
-    /// It found `from` and set `to`.
+    /// A successful compare-and-set.
     Cas {
-        /// What it found.
+        /// The expected value.
         from: u32,
-        /// What it set.
+        /// The new value.
         to: u32,
     },
-    /// It found anything but this: a cas that didn't match.
+    /// A failed cas, which observed any value but this one.
     Differs(u32),
 }
 
 impl Action {
-    /// What a register holds after this, if it can be done to one that holds `held`.
+    /// Applies the action to a register holding `held`. Returns the new value, or `None` if the action is illegal.
     #[inline]
     pub fn of(self, held: u32) -> Option<u32> {
         match self {
@@ -32,7 +30,7 @@ impl Action {
         }
     }
 
-    /// The one value that a register must hold for it, if there is only one.
+    /// The value that the register must hold, if the action requires a specific one.
     #[inline]
     pub fn needs(self) -> Option<u32> {
         match self {
@@ -41,7 +39,7 @@ impl Action {
         }
     }
 
-    /// The same action with other values.
+    /// Maps the action's values.
     #[inline]
     pub fn map(self, mut value: impl FnMut(u32) -> u32) -> Action {
         match self {
@@ -53,31 +51,29 @@ impl Action {
     }
 }
 
-/// [`Operation::returned`] of an operation of which nobody knows whether it took or will take
-/// effect.
+/// The [`Operation::returned`] of an indeterminate operation.
 pub const PENDING: u32 = u32::MAX;
 
-/// One operation of a history. What certainly had no effect and told nothing must be left out.
+/// A register operation. Operations with neither an effect nor information must be omitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
     /// The register.
     pub key: u32,
-    /// What it did.
+    /// The effect.
     pub action: Action,
-    /// The place of its invocation in the order of all events.
+    /// The index of the invocation among all events.
     pub invoked: u32,
-    /// The place of its return, or [`PENDING`].
+    /// The index of the completion, or [`PENDING`].
     pub returned: u32,
 }
 
 /// The operations of many registers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// The operations, at most 2³⁰, best in the order of their invocations. The places of a key's
-    /// events must all be different.
+    /// At most 2³⁰ operations, preferably in invocation order. The event indices of each key must be distinct.
     pub operations: Vec<Operation>,
-    /// How many registers there are; each operation's key is below.
+    /// The number of registers. Every key is less than this.
     pub keys: u32,
-    /// What every register holds at first.
+    /// The initial value of every register.
     pub initial: u32,
 }

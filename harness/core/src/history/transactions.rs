@@ -1,55 +1,54 @@
-//! Histories of transactions in plain numbers: what a long history is read into, and judged from, without a
-//! value for each word of it.
+//! Transaction histories encoded as integers, so that long histories need no `Value` per token.
 
 use crate::history::{Function, Moment, Op, Operation, Outcome, Process, Value};
 
-/// Nothing was there. Every other number stands for the whole number below it.
+/// The encoding of nil. An integer `n` is encoded as `n + 1`.
 pub const NIL: u32 = 0;
 
-/// [`Transaction::completed`] of one whose end was never recorded.
+/// The [`Transaction::completed`] of a transaction without a recorded completion.
 pub const OPEN: u32 = u32::MAX;
 
-/// What a micro-operation did.
+/// The action of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
-    /// It wrote this to a register.
+    /// A write of this value to a register.
     Write(u32),
-    /// It appended this to a list.
+    /// An append of this element to a list.
     Append(u32),
-    /// It read this of a register; [`NIL`] also of a list.
+    /// A read of this value from a register, or of [`NIL`] from a list.
     Read(u32),
-    /// It read a list: these of [`History::elements`].
+    /// A read of a list, as a range of [`History::elements`].
     List {
-        /// The place of the first.
+        /// The index of the first element.
         from: u32,
-        /// How many there are.
+        /// The number of elements.
         length: u32,
     },
-    /// It read, and nobody knows what.
+    /// A read with an unknown result.
     Unseen,
 }
 
 /// A micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The key: a place in [`History::keys`].
+    /// The key, as an index into [`History::keys`].
     pub key: u32,
-    /// What was done to it.
+    /// The action on the key.
     pub what: What,
 }
 
 /// A transaction. Lines and entries are the same in these histories: entry 0 is on line 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Who asked.
+    /// The invoking process.
     pub process: u32,
-    /// Its first step; those of the next follow its last.
+    /// The index of the first step. The steps end where those of the next transaction begin.
     pub first: u32,
-    /// The entry that asked.
+    /// The entry index of the invocation.
     pub invoked: u32,
-    /// The entry that ended it, or [`OPEN`].
+    /// The entry index of the completion, or [`OPEN`].
     pub completed: u32,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
@@ -58,15 +57,15 @@ pub struct Transaction {
 pub struct History {
     /// The transactions, in the order of their invocations.
     pub transactions: Vec<Transaction>,
-    /// What they did, one after the other.
+    /// The steps of all transactions, concatenated.
     pub steps: Vec<Step>,
-    /// What was read of lists. The longest of each key has room to grow, so not all of these were read.
+    /// The elements of list reads. Includes spare capacity after the longest list of each key.
     pub elements: Vec<u32>,
     /// The keys by their numbers.
     pub keys: Vec<u32>,
 }
 
-/// What a number stands for.
+/// Decodes a value.
 #[inline]
 pub fn value(number: u32) -> Value {
     match number {
@@ -87,7 +86,7 @@ impl History {
         &self.elements[from as usize..from as usize + length as usize]
     }
 
-    /// A transaction as it would have been read otherwise, but for its times.
+    /// A transaction as the general reader returns it, but without times.
     pub fn operation(&self, transaction: usize) -> Operation {
         let Transaction { process, invoked, completed, outcome, .. } = self.transactions[transaction];
         let moment = |entry: u32| Moment { index: entry.into(), time_ns: None, line: entry as usize + 1 };

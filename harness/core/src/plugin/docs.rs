@@ -1,10 +1,10 @@
-//! What plugs say of themselves, in Markdown: the generated parts of `docs/reference.md`.
+//! Renders plugin descriptions as Markdown, for the generated parts of `docs/reference.md`.
 
 use std::fmt::Write;
 
 use crate::plugin::{Kind, Opt, Opts, Plugs, Target, Usual, Value, Workload, duration};
 
-/// The whole reference of some plugs.
+/// Renders the reference of all targets and workloads.
 pub fn reference(plugs: &Plugs<'_>) -> String {
     let mut text = String::from("## Targets\n");
     for target in plugs.targets {
@@ -17,7 +17,7 @@ pub fn reference(plugs: &Plugs<'_>) -> String {
     text
 }
 
-/// A target: its options, and what it promises with all defaults.
+/// Renders a target's options and its default guarantees.
 pub fn target(target: &dyn Target) -> String {
     let mut text = format!("### {}\n\n{}.\n\n{}", target.name(), capital(target.about()), table(target.options()));
     if let Ok(facts) = target.facts(&Opts::usual(target.options())) {
@@ -49,7 +49,7 @@ pub fn table(options: &[Opt]) -> String {
     let mut text = String::from("| option | is | default | |\n|---|---|---|---|\n");
     for (path, option) in all(options) {
         let empty = if option.optional { ", or empty" } else { "" };
-        // Strings take everything.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(
             text,
             "| `{path}` | {}{empty} | {} | {} |",
@@ -61,8 +61,8 @@ pub fn table(options: &[Opt]) -> String {
     text
 }
 
-/// Options with those in them, each with the dotted path that leads to it. A name that is the user's to
-/// choose is `NAME`, a place in a list `N`.
+/// Flattens nested options, pairing each with its dotted path. `NAME` stands for a user-defined name and `N` for a list
+/// index.
 pub fn all(options: &[Opt]) -> Vec<(String, &Opt)> {
     let mut found = Vec::new();
     for option in options {
@@ -78,7 +78,7 @@ pub fn all(options: &[Opt]) -> Vec<(String, &Opt)> {
     found
 }
 
-/// What an option can be, in words.
+/// Describes the values that an option accepts.
 pub fn possible(kind: &Kind) -> String {
     match kind {
         Kind::Integer { least, most } => format!("{least} to {most}"),
@@ -103,7 +103,7 @@ pub fn possible(kind: &Kind) -> String {
     }
 }
 
-/// What an option is unless it is given, in words.
+/// Describes an option's default.
 pub fn usual(option: &Opt) -> String {
     match option.usual {
         Usual::Integer(number) => number.to_string(),
@@ -159,8 +159,8 @@ fn capital(text: &str) -> String {
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
-/// A text with the part between its two marks of a name replaced:
-/// `<!-- begin generated: NAME -->` and `<!-- end generated: NAME -->`. `None` if they aren't there.
+/// Replaces the text between `<!-- begin generated: NAME -->` and `<!-- end generated: NAME -->`. `None` if a marker is
+/// missing.
 pub fn filled(text: &str, name: &str, with: &str) -> Option<String> {
     let (begin, end) = (format!("<!-- begin generated: {name} -->\n"), format!("<!-- end generated: {name} -->"));
     let (before, rest) = text.split_once(&begin)?;

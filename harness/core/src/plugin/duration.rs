@@ -1,7 +1,7 @@
-//! Durations as people write them, and as Duress does: `30s`, `500ms`, `1.5s`, `2m`, `1s 500ms`.
+//! Parses and formats durations: `30s`, `500ms`, `1.5s`, `2m`, `1s 500ms`.
 //!
-//! There is this one grammar for scenarios, scripts, repro files and the command line: one or more
-//! numbers, each with a unit; all but the units of a calendar.
+//! Scenarios, scripts, repro files and the command line share this grammar: one or more numbers, each with a unit.
+//! Calendar units are not supported.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub fn parse(text: &str) -> Option<Duration> {
     }
 }
 
-/// So many of a unit, in nanoseconds.
+/// Converts a number and its unit to nanoseconds.
 fn part(number: &str, unit: &str) -> Option<u64> {
     let (_, scale) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
     let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
@@ -48,10 +48,10 @@ fn part(number: &str, unit: &str) -> Option<u64> {
     whole.checked_mul(*scale)?.checked_add(u64::try_from(decimal).ok()?)
 }
 
-/// Reads a duration of the command line.
+/// Parses a duration from the command line.
 ///
 /// # Errors
-/// If it is none; the words say how to write one.
+/// If the text is not a duration. The message shows the syntax.
 pub fn read(text: &str) -> Result<Duration, String> {
     parse(text.trim()).ok_or_else(|| {
         let shown: String = text.chars().filter(|c| !c.is_control()).take(40).collect();
@@ -63,8 +63,7 @@ pub fn read(text: &str) -> Result<Duration, String> {
 pub fn format(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     let exact = |(_, scale): &&(&[&str], u64)| nanos.is_multiple_of(u128::from(*scale));
-    // Nobody says 1m where everything else is in seconds; hours are another matter, and days are
-    // nobody's measure.
+    // Prefer seconds below ten minutes, and never use days.
     let usual = |(names, scale): &&(&[&str], u64)| match names[0] {
         "d" | "ns" => false,
         "m" => nanos >= 10 * u128::from(*scale),
@@ -86,7 +85,7 @@ pub fn exact(duration: Duration) -> String {
         nanos %= u128::from(*scale);
         match names[0] {
             _ if count == 0 => {}
-            // As repro files always had it.
+            // Repro files use this spelling.
             "d" => parts.push(format!("{count}{}", if count == 1 { "day" } else { "days" })),
             unit => parts.push(format!("{count}{unit}")),
         }

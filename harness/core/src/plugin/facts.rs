@@ -1,98 +1,92 @@
-//! What one configuration of a target is.
+//! The properties of one configuration of a target.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use smol_str::{SmolStr, format_smolstr};
 
-/// What one configuration of a target consists of, promises and assumes. Everything that the core
-/// decides by the target, it decides by this.
+/// The topology, guarantees and assumptions of a target configuration. All target-specific decisions of the harness are
+/// based on these.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Facts {
-    /// Its nodes. Groups that clients ask come first, and there is one.
+    /// The node groups. Groups that serve clients come first, and there is at least one.
     pub groups: Vec<Group>,
-    /// Whether one of its nodes leads.
+    /// Whether the target has a leader.
     pub leads: bool,
-    /// Whether that one is elected by the others.
+    /// Whether the leader is elected.
     pub elects: bool,
-    /// The roles that a node says it has.
+    /// The roles that nodes report.
     pub roles: &'static [&'static str],
-    /// The least number of nodes, whichever they are, with which it promises to serve while all
-    /// others are down or cut off. `None` if it promises that of no number of them, or only of all.
+    /// The smallest number such that any that many nodes guarantee availability while the rest are down or partitioned.
+    /// `None` if there is no such guarantee, or it requires all nodes.
     pub quorum: Option<u16>,
-    /// Whether a client does best to go on asking the node that answered it last: where one node
-    /// serves everybody.
+    /// Whether clients should stay with the node that last responded, as when one node serves all requests.
     pub sticky: bool,
-    /// Whether all nodes that clients ask end up with the same log.
+    /// Whether all client-facing nodes converge on the same log.
     pub has_log: bool,
-    /// Whether a request that is repeated takes effect once at most. If not, clients never repeat
-    /// one that may have taken effect.
+    /// Whether a retried request takes effect at most once. If not, clients never retry an indeterminate request.
     pub exactly_once: bool,
-    /// Whether it may grant a lock anew while the lease of an earlier grant runs. Its tokens tell which is
-    /// newer: who heeds them is not harmed.
+    /// Whether a lock may be granted again before the previous lease expires. Clients that check fencing tokens remain
+    /// safe.
     pub regrants: bool,
-    /// How long its clients wait for a node's answer before they ask another.
+    /// The timeout after which a client tries another node.
     pub attempt_timeout: Duration,
-    /// How long a node, or all of it at its start, may take to serve.
+    /// The timeout for a node, or the cluster at startup, to become ready.
     pub ready: Duration,
-    /// How long after the last fault its nodes may take to tell each other everything: the last reads wait
-    /// for that. Those that have a log are waited for by that.
+    /// The convergence time after the last fault, which delays the final reads. Targets with a log wait for their logs
+    /// instead.
     pub settle: Duration,
-    /// How long it waits before it takes a silent node for dead: faults much shorter than this are
-    /// not noticed.
+    /// The failure detection timeout. Much shorter faults go unnoticed.
     pub notice: Duration,
-    /// By how many parts per million the rates of two clocks may differ for what it promises.
-    /// `None` if it relies on no clock's rate.
+    /// The maximum relative clock drift that the guarantees tolerate, in parts per million. `None` if they do not
+    /// depend on clock rates.
     pub clock_drift_ppm: Option<u32>,
-    /// Whether it relies on messages that are never late, and on nodes that never stand still. Then nothing is done to
-    /// it unless somebody asks for that.
+    /// Whether the target assumes timely messages and no process pauses. If so, faults are injected only on request.
     pub synchronous: bool,
-    /// The name of the operation by which nodes are asked whether they serve; it is about a thing of
-    /// its own each time (`probe-1`, `probe-2`, …), with the value 1.
+    /// The function of availability probes. Each probe uses a new key (`probe-1`, `probe-2`, …) and the value 1.
     pub probe: &'static str,
-    /// The names of the operations that it serves.
+    /// The supported functions.
     pub functions: Cow<'static, [&'static str]>,
-    /// Whether its clients answer for whatever else they are asked: those of the user's own making do.
+    /// Whether clients also accept unlisted functions, as user-written clients do.
     pub open: bool,
-    /// The strongest isolation level that its transactions keep, as `duress check --level` names it; empty
-    /// if it says nothing of that.
+    /// The strongest guaranteed isolation level, named as for `duress check --level`. Empty if unspecified.
     pub isolation: &'static str,
-    /// How many of its nodes may lie to the others without breaking a promise.
+    /// The number of Byzantine nodes that the guarantees tolerate.
     pub liars: u16,
-    /// What it promises, in a sentence.
+    /// The guarantees, in one sentence.
     pub promises: Cow<'static, str>,
-    /// Under which conditions, in a sentence; empty if there are none.
+    /// The assumptions, in one sentence. Empty if there are none.
     pub assumes: Cow<'static, str>,
-    /// What is known of it without a run.
+    /// The findings of static analysis of the configuration.
     pub rules: Vec<Rule>,
 }
 
-/// Something that holds of a configuration by its settings alone.
+/// A property that follows from a configuration's settings alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// Whether it promises less by it than workloads are judged by: what goes wrong then is a matter of chance, and
-    /// one run in which nothing did proves little. Otherwise it is a price or a risk.
+    /// Whether the rule weakens the guarantees below what workloads check. Violations then depend on chance, so one
+    /// passing run proves little. Otherwise the rule is a cost or a risk.
     pub breaks: bool,
-    /// What holds, in a sentence without its end: `there are two nodes, so …`.
+    /// The property, as a sentence without a full stop: `there are two nodes, so …`.
     pub what: &'static str,
-    /// The reason behind it, likewise.
+    /// The reason, in the same form.
     pub why: &'static str,
 }
 
 impl Rule {
-    /// A rule by which a promise breaks.
+    /// A rule that breaks a guarantee.
     pub const fn breaks(what: &'static str, why: &'static str) -> Rule {
         Rule { breaks: true, what, why }
     }
 
-    /// A price or a risk.
+    /// A rule that describes a cost or a risk.
     pub const fn costs(what: &'static str, why: &'static str) -> Rule {
         Rule { breaks: false, what, why }
     }
 }
 
 impl Default for Facts {
-    /// No nodes and no promises; half a second of patience.
+    /// No nodes, no guarantees, and attempt and detection timeouts of 500 ms.
     fn default() -> Facts {
         let patience = Duration::from_millis(500);
         Facts {
@@ -123,18 +117,18 @@ impl Default for Facts {
     }
 }
 
-/// Nodes of one sort.
+/// A group of nodes of the same kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// What they are: `servers`, `sentinels`.
+    /// The group's name: `servers`, `sentinels`.
     pub name: SmolStr,
-    /// What each is called: this and a number from one.
+    /// The prefix of node names, which are numbered from 1.
     pub prefix: SmolStr,
-    /// How many there are.
+    /// The number of nodes.
     pub count: u16,
-    /// Whether clients ask them.
+    /// Whether the nodes serve clients.
     pub serves: bool,
-    /// The option that says how many there are, if one does.
+    /// The option that sets the count, if any.
     pub option: Option<&'static str>,
 }
 
@@ -146,19 +140,19 @@ impl Group {
         Group { name, prefix, count, serves: true, option: Some("nodes") }
     }
 
-    /// Their names.
+    /// The names of the group's nodes.
     pub fn names(&self) -> impl Iterator<Item = SmolStr> {
         (1..=self.count).map(|number| format_smolstr!("{}{number}", self.prefix))
     }
 }
 
 impl Facts {
-    /// How many nodes there are.
+    /// The total number of nodes.
     pub fn nodes(&self) -> u16 {
         self.groups.iter().map(|group| group.count).sum()
     }
 
-    /// How many nodes clients ask: the first so many.
+    /// The number of client-facing nodes, which come first.
     pub fn asked(&self) -> u16 {
         self.groups.iter().take_while(|group| group.serves).map(|group| group.count).sum()
     }
@@ -168,12 +162,12 @@ impl Facts {
         self.groups.iter().flat_map(Group::names).collect()
     }
 
-    /// The first rule by which it promises less than workloads are judged by.
+    /// The first rule that weakens the guarantees below what workloads check.
     pub fn caveat(&self) -> Option<&'static str> {
         self.rules.iter().find(|rule| rule.breaks).map(|rule| rule.what)
     }
 
-    /// Whether it serves operations of this name.
+    /// Whether the target supports `function`.
     pub fn serves(&self, function: &str) -> bool {
         self.functions.contains(&function)
     }
@@ -182,13 +176,13 @@ impl Facts {
 /// A planted bug: a small, realistic deviation, to test the tester with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bug {
-    /// Its name, in kebab-case.
+    /// The name, in kebab-case.
     pub name: &'static str,
-    /// What is wrong, in one line.
+    /// A one-line description.
     pub about: &'static str,
-    /// The workload that shows it, if not every one does.
+    /// The workload that exposes the bug, if a specific one is needed.
     pub workload: Option<&'static str>,
 }
 
-/// The name of no bug, which takes the bug out of a scenario that has one.
+/// The name that disables a scenario's planted bug.
 pub const NO_BUG: &str = "none";

@@ -1,15 +1,14 @@
-//! What plugs say of themselves. The core knows targets and workloads by what is declared here, and
-//! by nothing else: no crate outside a plug names one.
+//! Plugin descriptions. The harness knows targets and workloads only through these declarations, and never names a
+//! specific one.
 //!
-//! - [`Opt`] declares an option once: name, type, default, bounds, a sentence, and whether a hunt
-//!   may make it smaller. Reading scenarios with located errors, `--set`, writing, the reference in
-//!   `docs/` ([`docs`]) and `duress list` follow from it. [`Opts`] are an option's values.
-//! - [`Target`] is a system under test; [`Facts`] are what one configuration of it promises,
-//!   assumes and consists of.
-//! - [`Workload`] is what is asked of a target.
-//! - [`Judge`] is what a run can be judged by.
-//! - [`Plugs`] are those that there are. The first target and workload are what is meant where none is named.
-//! - [`duration`] is the one grammar of durations.
+//! - [`Opt`] declares an option: name, type, default, bounds, description and shrinking. Scenario parsing with located
+//!   errors, `--set`, serialization, the reference ([`docs`]) and `duress list` derive from it. [`Opts`] holds the
+//!   values.
+//! - [`Target`] is a system under test. [`Facts`] holds the topology, guarantees and assumptions of one configuration.
+//! - [`Workload`] describes the operations to run against a target.
+//! - [`Judge`] describes a checker.
+//! - [`Plugs`] lists the available plugins. The first target and workload are the defaults.
+//! - [`duration`] defines the syntax of durations.
 //!
 //! ```
 //! use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Target};

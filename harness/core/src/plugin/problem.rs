@@ -2,31 +2,31 @@
 
 use std::borrow::Cow;
 
-/// What is wrong with some options.
+/// A validation error in plugin options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The first of these that was given is to blame; `mix.cas` is a weight of `mix`. None: all
-    /// together.
+    /// The error is attributed to the first of these options that was set explicitly; `mix.cas` is a weight of `mix`.
+    /// If empty, it applies to the options as a whole.
     pub options: Vec<Cow<'static, str>>,
-    /// What is wrong.
+    /// The error message.
     pub message: String,
-    /// What to do about it.
+    /// A suggested fix.
     pub suggestion: Option<String>,
 }
 
 impl Problem {
-    /// The first of these options that was given is to blame.
+    /// An error attributed to the first of `options` that was set explicitly.
     pub fn new(options: &[&'static str], message: impl Into<String>) -> Problem {
         let options = options.iter().copied().map(Cow::Borrowed).collect();
         Problem { options, message: message.into(), suggestion: None }
     }
 
-    /// What is at this path is to blame: `client.command`, `setup.0.run`.
+    /// An error at a dotted path, such as `client.command` or `setup.0.run`.
     pub fn at(path: impl Into<String>, message: impl Into<String>) -> Problem {
         Problem { options: vec![Cow::Owned(path.into())], message: message.into(), suggestion: None }
     }
 
-    /// With what to do about it.
+    /// Adds a suggested fix.
     pub fn suggest(mut self, suggestion: impl Into<String>) -> Problem {
         self.suggestion = Some(suggestion.into());
         self

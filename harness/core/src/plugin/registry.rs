@@ -2,24 +2,23 @@
 
 use crate::plugin::{Opt, Target, Workload};
 
-/// What can judge a run, as far as a scenario chooses it.
+/// A checker that a scenario can select.
 #[derive(Clone, Copy, Debug)]
 pub struct Judge {
-    /// Its name, as in a scenario.
+    /// The name used in scenarios.
     pub name: &'static str,
-    /// What can be chosen about it.
+    /// The checker's options.
     pub options: &'static [Opt],
 }
 
-/// The plugs that there are. The first target and the first workload are what is meant where none is
-/// named.
+/// The available plugins. The first target and the first workload are the defaults.
 #[derive(Clone, Copy)]
 pub struct Plugs<'a> {
     /// The targets; at least one.
     pub targets: &'a [&'static dyn Target],
     /// The workloads; at least one.
     pub workloads: &'a [&'static dyn Workload],
-    /// The judges that can be chosen besides a workload's own.
+    /// The checkers available in addition to a workload's own.
     pub judges: &'a [Judge],
 }
 

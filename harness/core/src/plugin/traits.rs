@@ -4,18 +4,18 @@ use crate::plugin::{Bug, Facts, Kind, NO_BUG, Opt, Opts, Problem};
 
 /// A system under test.
 pub trait Target: Sync {
-    /// Its name, as in a scenario.
+    /// The name used in scenarios.
     fn name(&self) -> &'static str;
 
-    /// What it is, in one line.
+    /// A one-line description.
     fn about(&self) -> &'static str;
 
-    /// What it is listed with: `replication`, `agreement`, ….
+    /// The category in listings: `replication`, `agreement`, ….
     fn family(&self) -> &'static str {
         "others"
     }
 
-    /// What can be chosen about it.
+    /// The target's options.
     fn options(&self) -> &'static [Opt];
 
     /// Makes freshly read options self-contained, so that a stored scenario means the same later: inlines files and
@@ -27,10 +27,10 @@ pub trait Target: Sync {
         options.settle(base)
     }
 
-    /// What it is with these options.
+    /// The properties of the configuration with these options.
     ///
     /// # Errors
-    /// If they don't go together.
+    /// If the options are incompatible.
     fn facts(&self, options: &Opts) -> Result<Facts, Problem>;
 
     /// The facts of a stored run whose options [`facts`](Target::facts) rejects: an earlier version accepted them, or
@@ -52,44 +52,43 @@ pub trait Target: Sync {
     }
 }
 
-/// What is asked of a target.
+/// The description of a workload.
 ///
-/// The core owns three options, which a workload declares by their constructors:
-/// [`concurrency`](Opt::concurrency), which every workload has, [`rate`](Opt::rate) and
-/// [`ops`](Opt::ops). One without a rate has a pace of its own, which is left alone.
+/// The harness interprets three options, which a workload declares with their constructors: the mandatory
+/// [`concurrency`](Opt::concurrency), [`rate`](Opt::rate) and [`ops`](Opt::ops). A workload without a rate paces
+/// itself.
 pub trait Workload: Sync {
-    /// Its name, as in a scenario.
+    /// The name used in scenarios.
     fn name(&self) -> &'static str;
 
-    /// What it is, in one line.
+    /// A one-line description.
     fn about(&self) -> &'static str;
 
-    /// What can be chosen about it.
+    /// The workload's options.
     fn options(&self) -> &'static [Opt];
 
-    /// Whether these options go together, and with a target of this name and these facts.
+    /// Validates the options against each other and against the target.
     ///
     /// # Errors
-    /// If they don't.
+    /// If they are incompatible.
     fn check(&self, _options: &Opts, _target: &str, _facts: &Facts) -> Result<(), Problem> {
         Ok(())
     }
 
-    /// The names of the operations that it asks of the target.
+    /// The functions that the workload invokes.
     fn functions(&self, options: &Opts) -> Vec<&'static str>;
 
-    /// Options that other workloads have and this one hasn't, although one could think so, and
-    /// what to do instead.
+    /// Unsupported options that users might expect, each with an alternative.
     fn lacks(&self) -> &'static [(&'static str, &'static str)] {
         &[]
     }
 
-    /// Whether its clients hold something for a while, so that a fault can hit who does.
+    /// Whether clients hold a resource, so that a fault can target the holder.
     fn holds(&self) -> bool {
         false
     }
 
-    /// Whether what they hold is protected by fencing tokens.
+    /// Whether fencing tokens protect the held resource.
     fn fences(&self, _options: &Opts) -> bool {
         false
     }

@@ -3,12 +3,12 @@
 //! Nothing in Duress draws from a shared random stream. A decision is a function of the run's
 //! seed and of a key that names the decision ("link 1→2, frame 17"), so removing one fault or
 //! one operation leaves every other decision as it was. That is what makes replay exact and
-//! shrinking work. This crate knows nothing of what is being decided, and any crate may use it.
+//! shrinking work. This module is independent of what is being decided, and any crate may use it.
 //!
 //! The hash is XXH3 (64 bit), whose values are fixed by its specification: they are the same on
 //! every platform and in every release.
 //!
-//! What needs more than one number of a decision, or more of `rand` than a number, takes the
+//! To draw several numbers for one decision, or to use `rand`'s algorithms, take the
 //! decision's [`Stream`]: a small generator that belongs to this one decision.
 
 mod shape;
@@ -21,7 +21,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 pub use shape::Shape;
 pub use stream::Stream;
 
-/// Keys of at most so many words are decided quickly.
+/// The maximum key length, in words, for one-shot hashing.
 const SHORT_KEY: usize = 8;
 
 /// The seed of a run.
@@ -37,8 +37,8 @@ impl Seed {
     /// The decision named by `key`. Equal seeds and keys give equal decisions.
     #[inline]
     pub fn decide(self, key: &[u64]) -> Decision {
-        // Hashed in one piece where it fits: same value, but without the set-up of a stream, which
-        // costs a simulator more than everything else about a decision.
+        // One-shot hashing gives the same value as a streaming hasher, whose setup would dominate the cost of a
+        // decision.
         let mut bytes = [0; 8 * SHORT_KEY];
         let Some(bytes) = bytes.get_mut(..8 * key.len()) else { return self.decide_long(key) };
         for (place, word) in bytes.chunks_exact_mut(8).zip(key) {
@@ -92,36 +92,33 @@ impl Decision {
         low + Duration::from_nanos(self.below(span + 1))
     }
 
-    /// A generator of `rand` that this decision seeds. It begins with the decision itself, so a
-    /// decision and its stream are two readings of the same bits.
+    /// A `rand` generator seeded by this decision. Its first output is the decision itself, so the two are not
+    /// independent.
     #[inline]
     pub fn stream(self) -> Stream {
         Stream::new(self.0)
     }
 
-    /// A number of the standard normal distribution (mean 0, deviation 1), by Box and Muller's
-    /// transform of the two halves of the bits; at most 6.7 either way.
+    /// A standard normal sample, by the Box-Muller transform of the two 32-bit halves. The magnitude is at most 6.7.
     ///
-    /// The same on every platform: what is computed here comes from `libm`, not from the system.
+    /// Uses `libm`, so the result is the same on every platform.
     pub fn normal(self) -> f64 {
         let (radius, angle) = ((self.0 >> 32) as f64 + 1.0, (self.0 & 0xffff_ffff) as f64);
         let scale = 1.0 / (1u64 << 32) as f64;
         (-2.0 * libm::log(radius * scale)).sqrt() * libm::cos(std::f64::consts::TAU * angle * scale)
     }
 
-    /// By how much a number of the Pareto distribution of shape 3 exceeds its least, scaled so that
-    /// this is 1 in the mean: mostly small, now and then very large. The same on every platform.
+    /// The excess of a Pareto sample (shape 3) over its minimum, scaled to a mean of 1. The same on every platform.
     pub fn pareto(self) -> f64 {
         2.0 * (1.0 / libm::cbrt(1.0 - self.unit()) - 1.0)
     }
 
-    /// A number from `low` to `high`, both above zero, of which the logarithm is evenly distributed:
-    /// small ones are as likely as large ones. The same on every platform.
+    /// A log-uniform sample between `low` and `high`, which must be positive. The same on every platform.
     pub fn log_uniform(self, low: f64, high: f64) -> f64 {
         low * libm::pow((high / low).max(1.0), self.unit())
     }
 
-    /// One element of a slice, or nothing of an empty one.
+    /// A random element, or `None` if the slice is empty.
     pub fn pick<T>(self, from: &[T]) -> Option<&T> {
         from.choose(&mut self.stream())
     }
@@ -165,7 +162,7 @@ mod tests {
         let d = Seed(1).decide(&[1, 2]);
         assert_eq!((d.below(10), d.below(1_000_000)), (9, 981_762));
         assert_eq!(d.between(Duration::ZERO, Duration::from_secs(1)).as_nanos(), 981762612);
-        // Exactly, since these are what platforms' own functions disagree on in the last digit.
+        // Compare exactly: system math libraries disagree on the last digit of these.
         let drawn = |i| {
             let d = Seed(5).decide(&[i]);
             [d.unit(), d.normal(), d.pareto(), d.log_uniform(0.001, 10.0)]
@@ -193,7 +190,7 @@ mod tests {
         let mut stream = d.stream();
         let mixed = (stream.random_range(0..=999u64), stream.random_bool(0.5), stream.random::<f64>());
         assert_eq!(mixed, (981, false, 0.9960213501800805));
-        // By a Python transcript of the algorithm that `rand` documents.
+        // Expected values come from a Python port of the algorithm that `rand` documents.
         assert_eq!(shuffled(Seed(42), &[], 8), [0, 2, 3, 4, 5, 6, 1, 7]);
         let thirty = [
             18, 0, 15, 11, 6, 24, 27, 22, 28, 4, 10, 14, 21, 16, 23, 9, 2, 1, 19, 7, 25, 12, 13, 3, 29, 26, 5, 17, 20,
@@ -243,7 +240,7 @@ mod tests {
         assert!((24_000..26_000).contains(&hits), "{hits} of 100000");
     }
 
-    /// The greatest distance of the distribution of 20,000 numbers from what it should be.
+    /// The Kolmogorov-Smirnov statistic of 20,000 samples.
     fn distance(draw: impl Fn(Decision) -> f64, below: impl Fn(f64) -> f64) -> f64 {
         const COUNT: usize = 20_000;
         let mut drawn: Vec<f64> = (0..COUNT as u64).map(|i| draw(Seed(5).decide(&[i]))).collect();
@@ -252,7 +249,7 @@ mod tests {
         drawn.iter().enumerate().map(off).fold(0.0, f64::max)
     }
 
-    /// By Kolmogorov and Smirnov: off by more than 1.95 / sqrt(n) in one case of a thousand.
+    /// Kolmogorov-Smirnov test: the statistic exceeds 1.95 / sqrt(n) with probability 0.001.
     #[test]
     fn distributions_are_what_they_are_called() {
         // The distribution function by Simpson's rule, from -8.
@@ -269,7 +266,7 @@ mod tests {
         assert!(off < bound, "Pareto: {off}");
         let off = distance(|d| d.log_uniform(0.5, 32.0), |x| (x / 0.5).log2() / 6.0);
         assert!(off < bound, "log-uniform: {off}");
-        assert!(distance(Decision::unit, normal) > bound, "and the test can tell");
+        assert!(distance(Decision::unit, normal) > bound, "the test must reject a wrong distribution");
     }
 
     #[test]

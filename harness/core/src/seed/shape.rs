@@ -1,13 +1,13 @@
-//! How delays vary, and the one way to draw them.
+//! Delay distributions.
 
 use crate::seed::Decision;
 
-/// A normally distributed delay strays by no more than so many deviations.
+/// Normal delays are clamped to this many standard deviations.
 const MOST_DEVIATIONS: f64 = 4.0;
-/// A Pareto-distributed delay exceeds its least by no more than so many times the mean excess.
+/// The maximum excess of a Pareto delay over its minimum, as a multiple of the mean excess.
 const LONGEST_TAIL: f64 = 50.0;
 
-/// How delays are distributed around what is asked for: a delay `by`, which varies by `jitter`.
+/// The distribution of a delay with base `by` and spread `jitter`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Shape {
     /// `by`, always.
@@ -24,7 +24,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The delay that a decision means, of `by` and `jitter` in nanoseconds.
+    /// Samples a delay. All times are in nanoseconds.
     pub fn draw(self, by: u64, jitter: u64, decision: Decision) -> u64 {
         let times = |factor: f64| (factor * jitter as f64) as u64;
         match self {
@@ -44,7 +44,7 @@ impl Shape {
         }
     }
 
-    /// The least that is ever drawn of `by` and `jitter`.
+    /// The minimum possible delay.
     pub fn least(self, by: u64, jitter: u64) -> u64 {
         match self {
             Shape::Constant | Shape::Pareto => by,

@@ -4,12 +4,11 @@ use std::convert::Infallible;
 
 use rand::TryRng;
 
-/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014), after
-/// the decision itself as the first word.
+/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014), with the decision itself
+/// as the first output.
 ///
-/// It is ours, and not one of `rand`'s, because its values are what stored seeds mean, and those of
-/// `rand`'s small generators may change with a release. What `rand` makes of the words is pinned by
-/// this crate's tests.
+/// Stored seeds depend on these values, and `rand`'s small generators may change between releases. This crate's tests
+/// pin the results of `rand`'s algorithms on the stream.
 #[derive(Clone, Debug)]
 pub struct Stream {
     /// The next word.

@@ -1,23 +1,23 @@
-//! Parts of a text, each read by itself, and put together in their order.
+//! Blocks of input, scanned independently and combined in order.
 
 use duress_core::history::Format;
 use duress_core::history::packed::Entries;
 
 use super::scan::{Content, Layout, Scanned, Scanner};
 
-/// The order that numbers and times of some entries have.
+/// A summary of the order of indices and times in a range of entries.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Order {
     /// The first and the last `:index`.
     indices: Option<(i64, i64)>,
     /// The earliest and the latest time.
     times: Option<(i64, i64)>,
-    /// By how much times ran back at most.
+    /// The largest backward step in time.
     back: i128,
 }
 
 impl Order {
-    /// With what comes after; `None` if that is out of order.
+    /// Combines this range with the next. `None` if the indices are out of order.
     #[inline]
     pub(super) fn then(self, next: Order) -> Option<Order> {
         let indices = match (self.indices, next.indices) {
@@ -32,7 +32,7 @@ impl Order {
         Some(Order { indices, times, back: self.back.max(next.back).max(back) })
     }
 
-    /// Whether times ran back by so much of the whole that it has to be told.
+    /// Whether the backward step is large enough, relative to the total duration, to be reported.
     pub(super) fn contradicts(&self) -> bool {
         let length = self.times.map_or(0, |(from, to)| i128::from(to) - i128::from(from));
         self.back * crate::pairing::order::TOLD > length

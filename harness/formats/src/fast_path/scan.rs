@@ -1,8 +1,7 @@
-//! One line of a plain history: an operation map, as Jepsen and we write them.
+//! Scans one operation map per line, as Jepsen and Duress write them.
 //!
-//! What is not written in the usual way is given to the reader that takes all ways ([`op_map`]); what
-//! that makes of it is either as plain as the rest, or the history isn't plain. So nothing here decides
-//! what a text means.
+//! Any other syntax goes to the general parser ([`op_map`]). If its result does not fit the packed form, the fast path
+//! gives up, so this module never defines the meaning of an input.
 
 use duress_core::history::packed::{Entries, Verb};
 use duress_core::history::syntax::Parser;
@@ -16,7 +15,7 @@ use crate::timestamp::Stamp;
 /// `nil`, as a value.
 pub(super) const NIL: u32 = 0;
 
-/// Whole numbers below this are values; they stand for themselves, one higher.
+/// The exclusive upper bound of values. An integer `n` is encoded as `n + 1`.
 pub(super) const VALUES: u64 = 1 << 31;
 
 /// The types of entries.
@@ -27,7 +26,7 @@ pub(super) const KINDS: [(&[u8], Kind); 4] = [
     (b"info", Kind::Complete(Outcome::Info)),
 ];
 
-/// What stands in an operation's value. A key may be the first of it.
+/// The encoded value of an operation. The first component may be a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Said {
     #[default]
@@ -109,14 +108,14 @@ impl<L> Scanned<L> {
     }
 }
 
-/// Reads a text from its beginning. Every method takes what it knows and nothing else.
+/// A cursor over the input. Each method consumes only the syntax that it recognizes.
 #[derive(Clone, Copy)]
 pub(super) struct Scanner<'t> {
     pub(super) rest: &'t [u8],
     pub(super) json: bool,
 }
 
-/// What comes next in an operation map.
+/// The next field of an operation map.
 #[derive(Clone, Copy)]
 enum Field {
     Type,
@@ -130,12 +129,12 @@ enum Field {
     End,
 }
 
-/// The text that led to each value of the last line, such as `, :process `. Most lines are laid out like the one before,
-/// which takes one comparison for each value to see.
+/// The text before each value of the previous line, such as `, :process `. Most lines repeat this layout, so one
+/// comparison identifies each field.
 #[derive(Default)]
 pub(super) struct Layout([Option<Lead>; 9]);
 
-/// At most sixteen bytes.
+/// The text before a value, at most 16 bytes.
 #[derive(Clone, Copy)]
 struct Lead {
     text: u128,
@@ -144,7 +143,7 @@ struct Lead {
     to: Field,
 }
 
-/// The fields as they come up, each at most once: `what` was asked, and what stands in the value.
+/// The fields of an operation map. Each may occur at most once.
 pub(super) struct Fields<'t, W, S> {
     pub(super) kind: Option<Kind>,
     pub(super) what: Option<W>,
@@ -160,8 +159,8 @@ fn once<T>(field: &mut Option<T>, value: Option<T>) -> Option<()> {
     (field.is_none() && value.is_some()).then(|| *field = value)
 }
 
-/// The number that eight bytes begin with, and how many digits it has. All at once, by pairs, fours and eights
-/// (Lemire, "Number Parsing at a Gigabyte per Second", 2021).
+/// Parses the leading digits of eight bytes with SWAR, returning the number and its digit count (Lemire, "Number
+/// Parsing at a Gigabyte per Second", 2021).
 #[inline(always)]
 fn leading_digits(bytes: [u8; 8]) -> (u64, usize) {
     const EACH: u64 = u64::from_le_bytes([1; 8]);
@@ -224,7 +223,7 @@ impl<'t> Scanner<'t> {
         (if self.json { self.eat(b"\"") } else { self.is_at_delimiter() }).then_some(word)
     }
 
-    /// Passes over white space between lines; how many lines end there.
+    /// Skips whitespace between lines and returns the number of line breaks.
     #[inline]
     pub(super) fn ends_of_lines(&mut self) -> usize {
         let mut ends = 0;
@@ -235,7 +234,7 @@ impl<'t> Scanner<'t> {
         ends
     }
 
-    /// Whether there is something left.
+    /// Whether any input remains.
     #[inline]
     pub(super) fn more(&self) -> bool {
         !self.rest.is_empty()
@@ -246,19 +245,19 @@ impl<'t> Scanner<'t> {
         self.rest.first().copied()
     }
 
-    /// Inlined, the text is a constant, and compared at once.
+    /// Consumes `text` if it is next. Inlining makes this a comparison with a constant.
     #[inline(always)]
     pub(super) fn eat(&mut self, text: &[u8]) -> bool {
         self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
     }
 
-    /// One text in JSON, the other in EDN.
+    /// Consumes `json` or `edn`, depending on the syntax.
     #[inline(always)]
     fn eat_either(&mut self, json: &[u8], edn: &[u8]) -> bool {
         if self.json { self.eat(json) } else { self.eat(edn) }
     }
 
-    /// Between two things within brackets.
+    /// Consumes the separator between two elements.
     #[inline(always)]
     pub(super) fn gap(&mut self) -> Option<()> {
         if self.json && !self.eat(b",") {
@@ -269,7 +268,7 @@ impl<'t> Scanner<'t> {
         (self.json || self.rest.len() < before).then_some(())
     }
 
-    /// A whole number that is not negative, and nothing that goes on behind it.
+    /// Scans a non-negative integer that ends at a delimiter.
     #[inline(always)]
     pub(super) fn whole(&mut self) -> Option<u64> {
         let from = self.rest;
@@ -315,7 +314,7 @@ impl<'t> Scanner<'t> {
         self.eat(b"]").then_some(said)
     }
 
-    /// A keyword, in JSON a text, that is one of some.
+    /// Scans one of `names`, as an EDN keyword or a JSON string.
     #[inline(always)]
     pub(super) fn name<T: Copy>(&mut self, names: &[(&[u8], T)]) -> Option<T> {
         if !self.eat_either(b"\"", b":") {
@@ -326,7 +325,7 @@ impl<'t> Scanner<'t> {
         ends.then_some(*found)
     }
 
-    /// Goes to the next value of a map, or behind its end. `lead` is how that went in the last line.
+    /// Advances to the next value of a map, or past its end. `lead` caches the prefix from the previous line.
     #[inline(always)]
     fn field(&mut self, first: bool, lead: &mut Option<Lead>) -> Option<Field> {
         if let (Some(lead), Some(text)) = (&lead, self.rest.first_chunk())
@@ -345,7 +344,7 @@ impl<'t> Scanner<'t> {
         Some(to)
     }
 
-    /// The same byte by byte: what comes, and where.
+    /// The uncached path of `field`. Returns the field and the remaining input.
     #[cold]
     fn other_field(mut self, first: bool) -> Option<(Field, &'t [u8])> {
         const FIELDS: [(&[u8], Field); 8] = [
@@ -368,7 +367,7 @@ impl<'t> Scanner<'t> {
         Some((field, self.rest))
     }
 
-    /// The line in the way that nearly all are written.
+    /// Scans an operation map in the common syntax.
     #[inline(always)]
     pub(super) fn usual<W: Copy, S>(
         &mut self,
@@ -391,7 +390,7 @@ impl<'t> Scanner<'t> {
                 Field::Index => once(&mut fields.index, self.whole().map(|index| index as i64)),
                 Field::Key => once(&mut fields.key, self.scalar().filter(|key| *key != NIL)),
                 Field::Error => once(&mut fields.error, self.word()),
-                // What follows on the line is for the other reader to see.
+                // Trailing content needs the general parser.
                 Field::End => return self.is_at_end_of_line().then_some(fields),
             }?;
         }

@@ -23,7 +23,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec((0..5usize, 0..3u8, 0..3u8, 0..4u8, 0..4u8, 0..13u8), 80..120)
 }
 
-/// How a history is written.
+/// The output style of a generated history.
 #[derive(Clone, Copy, Debug)]
 struct Style {
     format: Format,

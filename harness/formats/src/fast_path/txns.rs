@@ -1,4 +1,4 @@
-//! Plain histories of transactions: `[[:append 3 1] [:r 4 [1 2]]]`, or `[[:w 3 1] [:r 4 2]]`.
+//! Scans transactions on integers: `[[:append 3 1] [:r 4 [1 2]]]` or `[[:w 3 1] [:r 4 2]]`.
 
 use std::ops::Range;
 
@@ -23,12 +23,12 @@ enum Verb {
 
 const VERBS: [(&[u8], Verb); 3] = [(b"r", Verb::Read), (b"append", Verb::Append), (b"w", Verb::Write)];
 
-/// What stands behind a key.
+/// The value of a micro-operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Beside {
-    /// A whole number, or nothing.
+    /// An encoded integer or nil.
     One(u32),
-    /// These elements of the block's.
+    /// A range of the block's elements.
     List(Range<u32>),
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Line {
     steps: Range<u32>,
 }
 
-/// What lines are made of.
+/// Scans transaction lines and stores their steps and list elements.
 #[derive(Default)]
 pub(super) struct OfTransactions {
     steps: Vec<Micro>,
@@ -54,7 +54,7 @@ pub(super) struct OfTransactions {
 }
 
 impl OfTransactions {
-    /// A value in the usual way.
+    /// Scans a transaction in the common syntax.
     #[inline]
     fn value(&mut self, scanner: &mut Scanner<'_>) -> Option<Range<u32>> {
         let from = self.steps.len() as u32;
@@ -82,7 +82,7 @@ impl OfTransactions {
         }
     }
 
-    /// What follows an opening bracket.
+    /// Scans a list after its opening bracket.
     #[inline]
     fn list(&mut self, scanner: &mut Scanner<'_>) -> Option<Range<u32>> {
         let from = self.elements.len() as u32;
@@ -95,7 +95,7 @@ impl OfTransactions {
         Some(from..self.elements.len() as u32)
     }
 
-    /// A value that was read by other means.
+    /// Converts a value from the general parser.
     fn known(&mut self, value: &Value) -> Option<Range<u32>> {
         let from = self.steps.len() as u32;
         let steps = match value {
@@ -130,7 +130,7 @@ impl OfTransactions {
     }
 }
 
-/// A whole number that is not too great, one higher; or [`NIL`].
+/// Encodes nil as [`NIL`], and an integer `n` below 2³¹ as `n + 1`.
 fn scalar(value: &Value) -> Option<u32> {
     match value {
         Value::Nil => Some(NIL),
@@ -174,7 +174,7 @@ impl Lines for OfTransactions {
     }
 }
 
-/// The longest list that was read of a key, and the room that it has.
+/// The longest list read from a key, and its capacity.
 #[derive(Clone, Copy, Default)]
 struct Longest {
     from: u32,
@@ -262,7 +262,7 @@ impl Transactions {
         let first = transaction.first as usize;
         let asked = self.history.steps(at).len();
         if outcome != Outcome::Ok && steps.is_empty() {
-            // Why it did not succeed is all that it says.
+            // The completion carries only an error.
             self.failed += usize::from(outcome == Outcome::Fail);
             return Some(());
         }
@@ -292,7 +292,7 @@ impl Transactions {
         Some(())
     }
 
-    /// Keeps a list that was read: mostly it is a part of the longest one of its key, or goes on where that ended.
+    /// Stores a list read. Most are prefixes or extensions of the key's longest list, and share its storage.
     #[inline]
     fn list(&mut self, key: u32, list: &[u32]) -> Option<What> {
         let all = &mut self.history.elements;
@@ -314,7 +314,7 @@ impl Transactions {
         let from = u32::try_from(all.len()).ok()?;
         all.extend_from_slice(list);
         if new > length {
-            // With room for as much again, no element is kept more than a few times.
+            // Doubling the capacity keeps the amortized copies per element constant.
             all.resize(all.len() + list.len(), NIL);
             self.longest[key as usize] = Longest { from, length: new, room: new * 2 };
         }

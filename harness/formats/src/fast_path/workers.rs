@@ -12,7 +12,7 @@ use duress_core::history::packed::Entries;
 use super::block::{Block, Order, Together};
 use crate::Options;
 
-/// The most threads that scan blocks.
+/// The maximum number of scanner threads.
 const MAX_THREADS: usize = 16;
 
 /// A text that is read in blocks.
@@ -27,7 +27,7 @@ pub(super) struct Feed<'r> {
     pub(super) is_spent: bool,
     /// The start of the next block.
     rest: Vec<u8>,
-    /// How many more bytes the text may have.
+    /// The remaining byte budget.
     left: u64,
     error: Option<io::Error>,
     /// Whether the order of the text holds even where times contradict it.
@@ -109,7 +109,7 @@ impl<'r> Feed<'r> {
     }
 }
 
-/// Several texts, one after the other, each let go when it was read.
+/// Concatenated buffers, each freed once it is read.
 struct Chunks {
     open: io::Cursor<Vec<u8>>,
     next: std::vec::IntoIter<io::Cursor<Vec<u8>>>,
@@ -130,7 +130,7 @@ impl Read for Chunks {
     }
 }
 
-/// What can't be read on, for the reason that it couldn't before.
+/// A reader that replays an earlier error.
 struct Broken(Option<io::Error>);
 
 impl Read for Broken {
@@ -139,10 +139,10 @@ impl Read for Broken {
     }
 }
 
-/// A part of the text and its number.
+/// A block and its sequence number.
 type Numbered = (usize, Arc<Vec<u8>>);
 
-/// Threads that read blocks in any order, and put together what they say in the order of the text.
+/// Workers that scan blocks in any order and assemble them in input order.
 struct Crew<T: Together> {
     format: Format,
     work: Mutex<Receiver<Numbered>>,
@@ -154,7 +154,7 @@ struct Done<T: Together> {
     together: T,
     entries: Entries,
     order: Order,
-    /// The number of the next block to be put together, and those that must wait for it.
+    /// The sequence number of the next block to assemble. Later blocks are buffered in `waiting`.
     next: usize,
     waiting: BTreeMap<usize, Block<T::Lines>>,
 }
@@ -172,7 +172,7 @@ impl<T: Together> Default for Done<T> {
 }
 
 impl<T: Together> Crew<T> {
-    /// Works until there is no more. What is left once one has failed is only taken.
+    /// Scans blocks until the channel closes. After a failure, only drains the channel.
     fn work(&self) {
         loop {
             let taken = self.work.lock().unwrap_or_else(PoisonError::into_inner).recv();

@@ -1,4 +1,4 @@
-//! Histories that were compressed: gzip, zstd and xz, by their first bytes.
+//! Decompresses gzip, zstd and xz, detected by their magic bytes.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -11,14 +11,13 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use super::{utf16, xz};
 use crate::transcode::{binary, dbcop_json, jepsen_store};
 
-/// Text up to this size is taken however well it was compressed, in bytes.
+/// Output up to this many bytes is accepted at any compression ratio.
 const ALWAYS: u64 = 64 << 20;
 
-/// Beyond it, text may be this many times as long as its compressed form. Histories of millions of
-/// operations shrink to a tenth or a thirtieth; a thousand means that somebody means harm.
+/// The maximum compression ratio of larger output. Real histories reach 10 to 30; 1000 indicates a decompression bomb.
 const MAX_RATIO: u64 = 200;
 
-/// How a text is compressed.
+/// A compression format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Compression {
     Gzip,
@@ -26,7 +25,7 @@ enum Compression {
     Xz,
 }
 
-/// What a file is that can't be read, and what to do with it.
+/// An error message for a recognized but unsupported file type.
 fn foreign(magic: &[u8]) -> Option<&'static str> {
     Some(match magic {
         [b'P', b'K', 3, 4] => "this is a zip archive: unpack it (unzip FILE) and give the history that is in it",
@@ -41,15 +40,15 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
         [0x1f, 0x8b, ..] => Some(Compression::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Compression::Zstd),
         _ if magic.starts_with(&xz::MAGIC) => Some(Compression::Xz),
-        // A frame to be skipped, which may come first.
+        // A skippable zstd frame may come first.
         [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some(Compression::Zstd),
         _ => None,
     }
 }
 
-/// The text of a file or pipe, whether it is compressed or not.
+/// Opens a possibly compressed file or pipe as text.
 ///
-/// Of Jepsen's binary store that is its history as EDN; it may be `limit` bytes long.
+/// A Jepsen binary store is transcoded to EDN, up to `limit` bytes.
 pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
     let (head, bytes) = peek(decompress(Box::new(from)), dbcop_json::HEAD);
     let magic = &head[..head.len().min(binary::MAGIC)];
@@ -106,7 +105,7 @@ impl Read for Failing {
     }
 }
 
-/// Counts what is read.
+/// Counts the bytes read.
 struct Counted<R> {
     inner: R,
     count: Rc<Cell<u64>>,
@@ -120,7 +119,7 @@ impl<R: Read> Read for Counted<R> {
     }
 }
 
-/// Refuses text that is out of all proportion to its compressed form.
+/// Enforces the maximum compression ratio.
 struct Guarded<'r> {
     text: Box<dyn Read + 'r>,
     length: u64,
@@ -145,7 +144,7 @@ impl Read for Guarded<'_> {
 struct Frames<R> {
     reader: R,
     decoder: FrameDecoder,
-    /// A frame has begun and has not been given out whole.
+    /// Whether a frame is partly decoded.
     within: bool,
 }
 
@@ -154,7 +153,7 @@ impl<R: BufRead> Frames<R> {
         Frames { reader, decoder: FrameDecoder::new(), within: false }
     }
 
-    /// Begins the next frame, or passes over one that is to be skipped; `false` at the end.
+    /// Starts the next frame or skips a skippable one. Returns `false` at the end.
     fn next(&mut self) -> io::Result<bool> {
         if self.reader.fill_buf()?.is_empty() {
             return Ok(false);

@@ -1,5 +1,5 @@
-//! The text of a history as a window that moves over it: what has been read is let go, so that a
-//! history may be longer than what fits into memory. Knows lines and columns, no format.
+//! A format-independent sliding window over the input, with line and column tracking. Consumed text is discarded, so
+//! the input may exceed memory.
 
 use std::io::Read;
 
@@ -7,30 +7,29 @@ use duress_core::history::syntax::Fault;
 
 use crate::error::{Place, ReadError};
 
-/// How much is read at a time, in bytes.
+/// The read size in bytes.
 const CHUNK: usize = 256 << 10;
 
-/// No single entry, line or comment may be longer, in bytes.
+/// The maximum length of an entry, line or comment, in bytes.
 pub const MAX_ENTRY: usize = 64 << 20;
 
-/// How near to the window's end an entry's error must be for more text to change it, in bytes: an
-/// escape or a character that was cut.
+/// An error within this many bytes of the window's end may be caused by a split escape or character.
 const LOOKAHEAD: usize = 16;
 
 pub(crate) struct Source<R> {
     reader: R,
     /// Text that is in memory.
     window: String,
-    /// The beginning of a character whose rest is not read yet.
+    /// The bytes of an incomplete UTF-8 character.
     cut: Vec<u8>,
-    /// How much of the window has been taken.
+    /// The number of consumed bytes in the window.
     taken: usize,
-    /// The place of the byte `marked` of the window.
+    /// The position of byte `marked` of the window.
     place: Place,
     marked: usize,
-    /// The reader has no more.
+    /// Whether the reader reached the end of the input.
     ended: bool,
-    /// Bytes read, and how many there may be.
+    /// The number of bytes read so far.
     length: u64,
     limit: u64,
 }
@@ -56,17 +55,17 @@ impl<R: Read> Source<R> {
         Ok(source)
     }
 
-    /// The text in memory. What was taken is at its beginning, up to [`Source::taken`].
+    /// The buffered text, including the consumed prefix up to [`Source::taken`].
     pub(crate) fn window(&self) -> &str {
         &self.window
     }
 
-    /// Where the text that was not taken yet begins in the window.
+    /// The offset of the first unconsumed byte.
     pub(crate) fn taken(&self) -> usize {
         self.taken
     }
 
-    /// Takes the window up to byte `to`.
+    /// Consumes the window up to byte `to`.
     pub(crate) fn take(&mut self, to: usize) {
         self.taken = to;
     }
@@ -81,7 +80,7 @@ impl<R: Read> Source<R> {
         self.ended && memchr::memchr2(b'\n', b'\r', &self.window.as_bytes()[at..]).is_none()
     }
 
-    /// Lets go of what was taken and reads more; nothing happens at the end.
+    /// Discards consumed text and reads more, if there is any.
     pub(crate) fn more(&mut self) -> Result<(), ReadError> {
         self.mark(self.taken);
         self.window.drain(..self.taken);
@@ -89,13 +88,13 @@ impl<R: Read> Source<R> {
         if self.window.len() > MAX_ENTRY {
             return Err(self.place.error(format!("what begins here is longer than {} MiB", MAX_ENTRY >> 20)));
         }
-        // At least doubled, so that a long entry is not looked at too often.
+        // Grow geometrically to limit the rescanning of long entries.
         let wanted = CHUNK.max(self.window.len());
         let mut chunk = std::mem::take(&mut self.cut);
         let before = chunk.len();
         let read = (&mut self.reader).take(wanted as u64).read_to_end(&mut chunk);
         self.length += (chunk.len() - before) as u64;
-        // What was read before the failure may already be wrong, and then that is the better error.
+        // An error in the bytes read so far takes precedence over the I/O error.
         self.append(chunk, read.is_ok())?;
         match read {
             Ok(read) => self.ended = read < wanted,
@@ -133,7 +132,7 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// The place of a byte of the window; to be asked in ascending order.
+    /// The position of a byte of the window. Offsets must be queried in ascending order.
     pub(crate) fn place(&mut self, at: usize) -> Place {
         self.mark(at);
         self.place
@@ -150,8 +149,7 @@ impl<R: Read> Source<R> {
         self.place(at).error(fault.message)
     }
 
-    /// After a failure at which the reader stood at byte `stopped` of the window: whether more text
-    /// may help. Then more has been read, and the entry is to be tried again.
+    /// Refills the window if a parse error at byte `stopped` may be due to its end. Returns whether to retry the entry.
     pub(crate) fn retry(&mut self, stopped: usize) -> Result<bool, ReadError> {
         if self.ended || stopped + LOOKAHEAD < self.window.len() {
             return Ok(false);
@@ -160,14 +158,14 @@ impl<R: Read> Source<R> {
         Ok(true)
     }
 
-    /// Takes one more line behind what was taken from byte `start` on: where all of it begins and ends
-    /// now. `None` at the end of the text.
+    /// Extends the consumed text from byte `start` by one line and returns its new range. `None` at the end of the
+    /// input.
     pub(crate) fn longer(&mut self, start: usize) -> Result<Option<(usize, usize)>, ReadError> {
         if self.ended && self.taken == self.window.len() {
             return Ok(None);
         }
         let searched = self.taken - start;
-        // What was taken already must not be let go.
+        // Keep the consumed text in the window.
         self.taken = start;
         self.line_behind(searched)
     }
@@ -178,7 +176,7 @@ impl<R: Read> Source<R> {
         self.line_behind(0)
     }
 
-    /// Takes all up to the first line break that is not within the next `searched` bytes.
+    /// Consumes up to the first line break after the next `searched` bytes.
     fn line_behind(&mut self, mut searched: usize) -> Result<Option<(usize, usize)>, ReadError> {
         loop {
             let start = self.taken;

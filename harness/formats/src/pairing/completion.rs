@@ -1,24 +1,23 @@
-//! What a completion's value says of an operation that changes something.
+//! Interprets the completion value of a mutating operation.
 //!
-//! Most tools repeat the argument there. Some give it there only, some give `true`, and some say
-//! `ok` of an operation that answered `false`. Whatever contradicts what was asked is refused: a
-//! write of 1 that completes as a write of 2 can't be judged as either.
+//! Most tools echo the argument. Some record it only in the completion, some return `true`, and some mark an operation
+//! `ok` although it returned `false`. Contradictions are rejected: a write of 1 that completes as a write of 2 cannot
+//! be checked as either.
 
 use duress_core::history::conventions::{plain, puts_in, repeats};
 use duress_core::history::syntax::quote;
 use duress_core::history::{Function, Operation, Outcome, Value};
 
-/// What was made of an answer that does not repeat its argument.
+/// The interpretation of a result that differs from the argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settled {
-    /// It says no more than the outcome does.
+    /// The outcome is unchanged.
     Plain,
-    /// It answered `false`, so it did not happen.
+    /// The operation returned `false`, so it had no effect.
     Refused,
 }
 
-/// Whether `false` as the answer to such an operation means that it did not happen. (An element that
-/// was there before is none of these.)
+/// Whether a result of `false` means failure. For an add it means that the element already existed.
 fn may_be_refused(function: &Function) -> bool {
     const CHANGES: [&str; 15] = [
         "dec",
@@ -45,12 +44,12 @@ fn may_be_refused(function: &Function) -> bool {
     }
 }
 
-/// Whether a transaction says that it did something else than it was asked to do: other steps, other keys, or another
-/// value than was to be written. What it read is its own to say, as is what steps of other names gave.
+/// Whether a completed transaction differs from its invocation in steps, keys or written values. Read results and
+/// unknown steps are not compared.
 pub(super) fn other_steps(asked: &Value, said: &Value) -> bool {
     let (Some(asked), Some(said)) = (asked.as_sequence(), said.as_sequence()) else { return false };
     if !asked.iter().any(|step| known_step(step).is_some()) {
-        // There may be steps behind a key of their own.
+        // The steps may be nested in an independent tuple.
         return asked.iter().zip(said).any(|(asked, said)| other_steps(asked, said));
     }
     let differs = |(asked, said): (&Value, &Value)| {
@@ -107,14 +106,14 @@ pub(super) fn matters(operation: &Operation, said: &Value) -> bool {
             || (operation.op.f == Function::Append && operation.op.value == Value::Nil))
 }
 
-/// Makes of an operation what its completion's value says. The error says how they contradict.
+/// Updates an operation from its completion value. Fails if the two contradict each other.
 pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, String> {
     let asked = &operation.op.value;
     if said == *asked || operation.outcome == Outcome::Fail {
         return Ok(Settled::Plain);
     }
     let happened = operation.outcome == Outcome::Ok;
-    // Without an argument it may be the argument that is false.
+    // If the invocation has no argument, `false` may be the argument itself.
     let answers = *asked != Value::Nil || !repeats(&operation.op.f);
     if happened && said == Value::Bool(false) && may_be_refused(&operation.op.f) && answers {
         operation.outcome = Outcome::Fail;
@@ -125,21 +124,21 @@ pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, 
         return Ok(Settled::Plain);
     }
     match &said {
-        // Nothing was given back: the argument stands for it, as where it is repeated.
+        // Treat a nil result as an echo of the argument.
         Value::Nil => {}
-        // Nothing was written, and that was done.
+        // An acknowledged write of nil.
         Value::Keyword(_) | Value::Text(_) | Value::Symbol(_)
             if happened
                 && asked.is_nil()
                 && matches!(operation.op.f, Function::Write | Function::Put)
                 && is_assent(&said) => {}
-        // Only the completion says with what.
+        // Only the completion records the argument.
         _ if *asked == Value::Nil || fills(asked, &said) => operation.op.value = said.clone(),
         // Whether an element was there before.
         Value::Bool(_) if happened && operation.op.f == Function::Add => return Ok(Settled::Plain),
         _ if happened && is_assent(&said) => {}
         Value::Bool(_) if !happened => return Ok(Settled::Plain),
-        // Why nobody knows, in words.
+        // The value describes why the outcome is indeterminate.
         Value::Text(_) | Value::Keyword(_) | Value::Tagged(..) | Value::Map(_)
             if !happened && !same_kind(asked, &said) =>
         {
@@ -161,7 +160,7 @@ pub(super) fn settle(operation: &mut Operation, said: Value) -> Result<Settled, 
     Ok(Settled::Plain)
 }
 
-/// Whether a value is what was asked, with what was left open there: `[nil 3]` and `[7 3]`.
+/// Whether the result equals the argument with its nils filled in, as with `[nil 3]` and `[7 3]`.
 fn fills(asked: &Value, said: &Value) -> bool {
     match (asked.as_sequence(), said.as_sequence()) {
         (Some(asked), Some(said)) => {
@@ -171,7 +170,7 @@ fn fills(asked: &Value, said: &Value) -> bool {
     }
 }
 
-/// Whether an answer says nothing but that it was done.
+/// Whether a result is a bare acknowledgement.
 fn is_assent(said: &Value) -> bool {
     match said {
         Value::Bool(done) => *done,

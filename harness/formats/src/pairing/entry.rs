@@ -5,7 +5,7 @@ use duress_core::history::{Client, Function, Host, Outcome, Value};
 use super::processes::Who;
 use crate::timestamp::Stamp;
 
-/// What an entry is.
+/// The type of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Invoke,
@@ -36,16 +36,16 @@ pub(crate) struct Entry {
     pub(crate) time: Option<Stamp>,
     /// `:index`, where there is one.
     pub(crate) index: Option<i64>,
-    /// Where the client runs and whom it asks first: what only our own histories say, as the next three.
+    /// The client's placement. Only native histories have this field and the next three.
     pub(crate) client: Option<Client>,
-    /// With which value the operation that is completed was invoked.
+    /// For a completion, the argument of the invocation.
     pub(crate) asked: Option<Value>,
     /// The node that answered.
     pub(crate) node: Option<Host>,
-    /// Its term.
+    /// The term of the responding node.
     pub(crate) term: Option<u64>,
-    /// When it took effect by the system's own account.
+    /// The commit timestamp that the system reported.
     pub(crate) committed: Option<i64>,
-    /// It is marked as one of the last, after everything was healed.
+    /// Whether the entry is marked as final, after all faults were healed.
     pub(crate) is_final: bool,
 }

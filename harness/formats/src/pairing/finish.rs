@@ -8,7 +8,7 @@ use crate::error::{Place, ReadError};
 use crate::{Options, Order, json_keys};
 
 impl Pairing {
-    /// What was read; `end` is where the text ends.
+    /// Builds the history. `end` is the end of the input.
     pub(crate) fn finish(
         mut self,
         end: Place,
@@ -16,7 +16,7 @@ impl Pairing {
         conventions: Conventions,
         options: &Options,
     ) -> Result<Imported, ReadError> {
-        // Our own say what their key is.
+        // Native histories have explicit keys.
         let keys = if format == Format::JsonLines { crate::Keys::Single } else { options.keys };
         for (function, process, at) in std::mem::take(&mut self.crashes) {
             if self.operations.iter().any(|operation| operation.op.f == function) {
@@ -60,7 +60,7 @@ impl Pairing {
         if names && matches!(format, Format::Json | Format::Records) {
             json_keys::unify(&mut operations);
         }
-        // Of a text without line breaks only positions tell where something is.
+        // Single-line input is located by entry index instead of by line.
         let last = operations.iter().filter_map(|operation| operation.completed).map(|end| end.line).max();
         let one_line = operations.len() > 1 && last == operations.first().map(|first| first.invoked.line);
         let mut history =
@@ -81,7 +81,7 @@ impl Pairing {
         Ok(history)
     }
 
-    /// Puts what began before the excerpt at its beginning.
+    /// Prepends the operations that were invoked before the excerpt.
     fn put_before(&mut self) {
         if self.before.is_empty() {
             return;
@@ -97,7 +97,7 @@ impl Pairing {
         self.nameless.iter_mut().for_each(|at| *at += before.len());
         self.answers.iter_mut().for_each(|(at, _)| *at += before.len() as u32);
         self.entries += shift;
-        // They began no later than anything that is here.
+        // Their invocations get the earliest time in the excerpt.
         let all = self.operations.iter().chain(before.iter().map(|(operation, _)| operation));
         let earliest = all.flat_map(|o| [o.invoked.time_ns, o.completed.and_then(|end| end.time_ns)]).flatten().min();
         let mut columns = Vec::with_capacity(before.len() + self.columns.len());
@@ -122,7 +122,7 @@ impl Pairing {
         if self.nameless.is_empty() {
             return Some(());
         }
-        // Those that have names are numbered later, behind these.
+        // Named processes get higher numbers later.
         let numbers = self.operations.iter().map(|operation| operation.process.0);
         let mut next = numbers.filter(|number| !self.parties.has(*number)).max().unwrap_or(0);
         for at in &self.nameless {
@@ -150,7 +150,7 @@ pub(crate) fn order_by_time(history: &mut Imported) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// Refuses a history whose times contradict its text, and tells if they run back.
+/// Rejects a history whose times contradict the file order, and notes minor regressions.
 fn told_or_refused(history: &mut Imported) -> Result<(), ReadError> {
     match order::disorder(&history.operations) {
         Some(found) if found.grave => Err(Place { line: found.lines.1, column: 1 }.error(format!(

@@ -1,4 +1,4 @@
-//! Keys that stand in values: Jepsen's `independent` tuples `[key value]`.
+//! Extracts keys from Jepsen's `independent` tuples `[key value]`.
 
 use duress_core::history::syntax::quote;
 use duress_core::history::{Function, Moment, Operation, Outcome, Value};
@@ -6,11 +6,11 @@ use duress_core::history::{Function, Moment, Operation, Outcome, Value};
 use crate::Keys;
 use crate::error::{Place, ReadError};
 
-/// What the user can do if a guess went wrong.
+/// The remedy for wrongly detected tuples.
 const HINT: &str = "if values are no [key value] tuples, say so with --keys single";
 
-/// Takes keys out of values, if that is where they are. `columns` are those at which the invocation
-/// and the completion of each operation begin. Whether there were any.
+/// Moves keys out of tuples, and returns whether the values were tuples. `columns` has the start columns of each
+/// operation's invocation and completion.
 pub(super) fn split(operations: &mut [Operation], columns: &[(u32, u32)], keys: Keys) -> Result<bool, ReadError> {
     let independent = match keys {
         Keys::Single => false,
@@ -54,7 +54,7 @@ fn tuple(value: &Value) -> Option<&[Value]> {
 /// two micro-operations looks like one, and so does a cas, unless their parts are looked at.
 fn carries_key(operation: &Operation) -> bool {
     let Some([key, value]) = tuple(&operation.op.value) else { return false };
-    // A register with versions is asked to read `[nil nil]`, and to write `[nil 3]`.
+    // A versioned register invokes reads with `[nil nil]` and writes with `[nil 3]`.
     let is_nothing =
         |value: &Value| value.is_nil() || value.as_sequence().is_some_and(|all| all.iter().all(Value::is_nil));
     if key.is_nil() {
@@ -69,7 +69,7 @@ fn carries_key(operation: &Operation) -> bool {
     }
 }
 
-/// The key and the value of a tuple; the error is what is none.
+/// Splits a tuple into key and value. A non-tuple is returned as the error.
 pub(super) fn into_tuple(value: Value) -> Result<(Value, Value), Value> {
     let inner = match value {
         Value::Tagged(tag, inner) if tag.ends_with("tuple") => *inner,
@@ -93,7 +93,7 @@ fn take(operation: &mut Operation, columns: (u32, u32)) -> Result<(), ReadError>
     let (key, argument) =
         into_tuple(std::mem::take(&mut operation.op.value)).map_err(|value| no_tuple(invoked, value))?;
     match operation.result.take() {
-        // Nothing was given back.
+        // A nil result need not be a tuple.
         Some(Value::Nil) => operation.result = Some(Value::Nil),
         Some(result) => {
             let (other, result) = into_tuple(result).map_err(|value| no_tuple(completed, value))?;

@@ -1,4 +1,4 @@
-//! Puts invocations and completions together as they are read.
+//! Pairs invocations with completions as they are read.
 
 mod completion;
 mod entry;
@@ -24,7 +24,7 @@ use crate::error::{Place, ReadError};
 use crate::json_keys;
 use crate::timestamp::{Fineness, Stamp};
 
-/// How many operations of unnamed clients may be open at a time.
+/// The maximum number of pending operations without a process.
 const MAX_NAMELESS: usize = 4096;
 
 const NAMELESS_NOT_INVOKED: &str = "this completes an operation without :process that was not invoked";
@@ -36,30 +36,30 @@ pub(crate) struct Pairing {
     columns: Vec<(u32, u32)>,
     nemesis: Vec<NemesisEntry>,
     open: Open,
-    /// Open operations of unnamed clients, and all operations of such.
+    /// The pending operations without a process. The next field includes completed ones.
     nameless_open: Vec<usize>,
     nameless: Vec<usize>,
     entries: u64,
     last_index: Option<i64>,
-    /// Whether times ever ran back, and the latest so far.
+    /// Whether timestamps ever decreased.
     backwards: bool,
     latest: i64,
     parties: Parties,
-    /// What may complete without having been invoked: what began before the excerpt.
+    /// Whether the input is an excerpt, which allows unmatched completions.
     excerpt: bool,
-    /// Whether only times tell its order, so that the places of entries may run back.
+    /// Whether timestamps define the order, so that indices may decrease.
     by_time: bool,
     before: Vec<(Operation, (u32, u32))>,
     /// Crashes of processes that had nothing in progress.
     crashes: Vec<(Function, u64, Place)>,
-    /// Completions that don't repeat what was asked.
+    /// Completion values that differ from the argument.
     answers: Vec<(u32, Value)>,
-    /// Whole operations, with their columns and whether somebody is said to have done them.
+    /// Complete operations, each with its column and whether it names a process.
     records: Vec<(Operation, u32, bool)>,
     account: Account,
-    /// Whether some values have names in them.
+    /// Whether any value contains a map.
     names: bool,
-    /// The events of our own histories, and whether the last line was cut off.
+    /// The events of a native history.
     events: Vec<Event>,
     truncated: bool,
     /// Transactions that completed before any invocation, and the error that they are if an invocation follows.
@@ -68,7 +68,7 @@ pub(crate) struct Pairing {
     unused: UnusedColumns,
 }
 
-/// Which operation each process has in progress.
+/// The pending operation of each process.
 #[derive(Default)]
 struct Open {
     /// For small process numbers; 0 is none, else one more than the operation.
@@ -79,7 +79,7 @@ struct Open {
 impl Open {
     const SMALL: u64 = 1 << 16;
 
-    /// Sets a process's operation; the one that it had before.
+    /// Sets a process's pending operation and returns the previous one.
     fn insert(&mut self, process: u64, operation: usize) -> Option<usize> {
         if process >= Open::SMALL {
             return self.large.insert(process, operation);
@@ -100,13 +100,13 @@ impl Open {
 }
 
 impl Pairing {
-    /// Takes what the next event of ours says. Its position is that of the event.
+    /// Adds the entry of the next native event, with that event's index.
     pub(crate) fn push_event(&mut self, entry: Entry, at: Place) -> Result<(), ReadError> {
         self.entries = self.events.len() as u64;
         self.push(entry, at)
     }
 
-    /// Keeps an event of ours.
+    /// Stores a native event.
     pub(crate) fn keep(&mut self, event: Event) {
         self.events.push(event);
         self.entries = self.events.len() as u64;
@@ -117,13 +117,13 @@ impl Pairing {
         self.truncated = true;
     }
 
-    /// What completes without an invocation began before the text does.
+    /// Treats unmatched completions as operations invoked before the input starts.
     pub(crate) fn is_excerpt(&mut self) {
         self.excerpt = true;
         self.account.excerpt = true;
     }
 
-    /// Times put the history in order, and nothing else does.
+    /// Orders the history by timestamps alone.
     pub(crate) fn is_by_time(&mut self) {
         self.by_time = true;
     }
@@ -160,7 +160,7 @@ impl Pairing {
         }
     }
 
-    /// A time in the unit in which all are counted. If that has to be a finer one, what was read is counted anew.
+    /// Converts a time to the common unit. If that unit must become finer, earlier times are rescaled.
     #[inline]
     fn counted(&mut self, time: Stamp, at: Place) -> Result<i64, ReadError> {
         let known = Fineness(self.account.thousandths);
@@ -179,7 +179,7 @@ impl Pairing {
         needed.count(time).ok_or_else(|| too_far(time, at))
     }
 
-    /// Takes the entry that begins at a place. Entries come in the order of the text.
+    /// Adds the entry at `at`. Entries must arrive in file order.
     pub(crate) fn push(&mut self, mut entry: Entry, at: Place) -> Result<(), ReadError> {
         if entry.function == Function::Txn {
             completion::fill_short_reads(&mut entry.value);
@@ -227,7 +227,7 @@ impl Pairing {
         }
     }
 
-    /// The number of a client that has a name; `None` if it is none, and its entry was noted.
+    /// The number of a named client. For a non-client process, records a nemesis entry and returns `None`.
     fn named(&mut self, entry: &Entry, moment: Moment, at: Place) -> Result<Option<u64>, ReadError> {
         let Who::Named(name) = &entry.who else { return Ok(None) };
         let (number, party) = self.parties.of(name);
@@ -257,7 +257,7 @@ impl Pairing {
         at: Place,
     ) -> Result<(), ReadError> {
         if self.excerpt {
-            // What repeats its argument says what it was; of others only the result is known.
+            // The argument is known only if the completion echoes it.
             let repeated = repeats(&entry.function) || entry.function == Function::Txn;
             let asked = if repeated { entry.value.clone() } else { Value::Nil };
             let operation = Operation {
@@ -315,7 +315,7 @@ impl Pairing {
     }
 
     fn not_invoked(&self, process: u64, at: Place) -> ReadError {
-        // Who never did anything may have begun before the text does.
+        // A process without earlier operations suggests an excerpt.
         let known = self.operations.iter().any(|operation| operation.process.0 == process);
         let hint = if known { "" } else { "; if this is a part of a longer history, read it with --excerpt" };
         let process = self.parties.told(process);
@@ -407,7 +407,7 @@ impl Pairing {
         let operation = &mut self.operations[index];
         let line = operation.invoked.line;
         let process = || self.parties.told(operation.process.0);
-        // Who crashed may say so in its own words; ours don't.
+        // Imported histories may record a crash under a different function name.
         let crashed = outcome == Outcome::Info && operation.op.f != entry.function && entry.asked.is_none();
         if operation.op.f != entry.function && !crashed {
             let (process, completed, invoked) = (process(), quote(entry.function.name()), quote(operation.op.f.name()));
@@ -446,7 +446,7 @@ impl Pairing {
                  the same, with what was read filled in"
             )));
         }
-        // Our own say what they asked, and what came back apart from it.
+        // Native completions record the argument and the result separately.
         let matters = entry.asked.is_none() && completion::matters(operation, &entry.value);
         if outcome == Outcome::Ok {
             if matters {
@@ -471,7 +471,7 @@ impl Pairing {
     }
 }
 
-/// Counts times in a unit that is finer by this factor; `None` if one can't be counted so.
+/// Multiplies all times by `factor`. `None` on overflow.
 pub(crate) fn recount<'o>(
     operations: impl Iterator<Item = &'o mut Operation>,
     nemesis: &mut [NemesisEntry],
@@ -489,7 +489,7 @@ fn too_far(time: Stamp, at: Place) -> ReadError {
     at.error(format!("the time {time} is too far from those of other lines"))
 }
 
-/// A column beyond four thousand million is as good as that.
+/// The column, saturated to `u32`.
 fn column(at: Place) -> u32 {
     u32::try_from(at.column).unwrap_or(u32::MAX)
 }

@@ -1,28 +1,26 @@
-//! Which order a history has: that of its text, or that of its times.
+//! Reconciles file order with timestamp order.
 //!
-//! A text written by one recorder is in order whatever the times say, which are often taken a moment
-//! before. Logs of several clients, one after the other, are not: there the times contradict the
-//! text, and whoever judged by the text would judge another history.
+//! The output of a single recorder is in order even if its timestamps, often taken slightly earlier, are not.
+//! Concatenated client logs are out of order, and checking them in file order would check a different history.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use duress_core::history::{Moment, NemesisEntry, Operation, Process};
 
-/// Times may run back by this share of a history's length, one in so many, before they contradict
-/// the order of the text.
+/// A time regression above `duration / TOLERANCE` contradicts the file order.
 const TOLERANCE: i128 = 10;
 
-/// They are told where they run back by more than one in so many.
+/// A time regression is reported if it exceeds the history's duration divided by this.
 pub(crate) const TOLD: i128 = 100;
 
-/// Two entries whose times and places in the text disagree.
+/// Two entries whose timestamps contradict their file order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Disorder {
-    /// The line that comes first in the text, and that which comes later but says that it was before.
+    /// The earlier line, and the later line with the smaller timestamp.
     pub(crate) lines: (usize, usize),
-    /// By how much, in the unit of the history's times.
+    /// The size of the regression, in the history's time unit.
     pub(crate) by: i64,
-    /// Whether the text can't be the order in which things happened.
+    /// Whether the file order cannot be the real order.
     pub(crate) grave: bool,
 }
 
@@ -33,7 +31,7 @@ struct End {
     completes: bool,
 }
 
-/// A time, where it stands, and what it is of.
+/// An invocation or completion with its time and position.
 type Timed = (i64, Moment, End);
 
 /// The moments of all operations, in the order of the text.
@@ -47,16 +45,16 @@ fn ends(operations: &[Operation]) -> Vec<(Moment, End)> {
     ends
 }
 
-/// Where times contradict the order of the text most. O(n log n).
+/// Finds the worst contradiction between timestamps and file order. O(n log n).
 ///
-/// If one operation is over before another begins, in a text that was written as things happened, the
-/// other can't have ended before the first began, however early or late their times were taken.
+/// If A completes before B is invoked in a correctly ordered file, B's completion time cannot precede A's invocation
+/// time, however imprecisely the timestamps were taken.
 pub(crate) fn disorder(operations: &[Operation]) -> Option<Disorder> {
     let ends = ends(operations);
     let times = || ends.iter().filter_map(|(moment, _)| moment.time_ns);
     let length = i128::from(times().max()?) - i128::from(times().min()?);
-    // The latest time so far; and of operations that are over, the latest at which one began, which
-    // is noted for each operation when that begins.
+    // `latest` is the greatest time so far, and `begun` the latest invocation time among completed operations. `before`
+    // saves `begun` at each invocation.
     let mut latest: Option<(i64, usize)> = None;
     let mut begun: Option<(i64, usize)> = None;
     let mut before: Vec<Option<(i64, usize)>> = vec![None; operations.len()];
@@ -87,9 +85,8 @@ pub(crate) fn disorder(operations: &[Operation]) -> Option<Disorder> {
     worst
 }
 
-/// Puts operations into the order of their times, and says where that can't be done. What happened
-/// at the same time overlaps, but for the operations of one process. O(n log n).
-/// Where that can't be told, the lines are given.
+/// Sorts operations by time and returns the lines whose order is ambiguous. Operations with equal times overlap, unless
+/// they belong to one process. O(n log n).
 pub(crate) fn by_time(
     operations: &mut [Operation],
     nemesis: &mut [NemesisEntry],
@@ -142,9 +139,8 @@ pub(crate) fn by_time(
     Ok(unclear)
 }
 
-/// Orders what has the same time: whatever can begin begins first, so that it overlaps with all else.
-/// What one process did at one moment stays in its order; if several processes ended something and
-/// began something else, how those lie to each other can't be told, and the line of one is given.
+/// Orders entries with equal times. Invocations go first to maximize overlap, and each process keeps its own order. If
+/// several processes both complete and invoke an operation, their order is ambiguous and one such line is returned.
 fn at_once(instant: &[Timed], operations: &[Operation], order: &mut Vec<(i64, End)>) -> Option<usize> {
     if let [(time, _, end)] = instant {
         order.push((*time, *end));

@@ -1,7 +1,7 @@
-//! Who did something: clients by number or by name, and what is no client.
+//! Identifies processes by number or name, and distinguishes clients from other processes.
 //!
-//! A client invokes operations and learns that they happened or failed. What only ever has `info`
-//! is none: Jepsen's nemesis, and others that note down what they do to the cluster.
+//! A client has `invoke`, `ok` or `fail` entries. A process with only `info` entries, such as Jepsen's nemesis, is not
+//! a client.
 
 use std::collections::HashMap;
 
@@ -27,7 +27,7 @@ impl Who {
         }
     }
 
-    /// Whether it bears the name that Jepsen gives to what harms the cluster.
+    /// Whether the process is Jepsen's nemesis.
     pub(crate) fn is_nemesis(&self) -> bool {
         matches!(self, Who::Named(Value::Keyword(name) | Value::Text(name) | Value::Symbol(name)) if name == "nemesis")
     }
@@ -36,13 +36,13 @@ impl Who {
 /// One of the processes that have names.
 pub(crate) struct Party {
     name: Value,
-    /// It has invoked something, or learned that something happened or failed.
+    /// Whether the process has an `invoke`, `ok` or `fail` entry.
     pub(crate) is_client: bool,
     /// The line of its first `info`, from before it was known to be a client.
     pub(crate) noted: Option<usize>,
 }
 
-/// The processes that have names. Until all are known each has a number from the end of all numbers.
+/// The named processes. Their provisional numbers count down from `u64::MAX`.
 #[derive(Default)]
 pub(crate) struct Parties {
     known: HashMap<Value, usize>,
@@ -50,7 +50,7 @@ pub(crate) struct Parties {
 }
 
 impl Parties {
-    /// The process of a name, and its number until [`Parties::number`] gives it another.
+    /// Looks up or adds a process. Its number is provisional until [`Parties::number`].
     pub(crate) fn of(&mut self, name: &Value) -> (u64, &mut Party) {
         let at = match self.known.get(name) {
             Some(at) => *at,
@@ -76,8 +76,7 @@ impl Parties {
         }
     }
 
-    /// Gives clients that have names the numbers after all others, and tells which. `None` if there
-    /// are none left.
+    /// Numbers named clients after all other processes and returns the mapping. `None` on overflow.
     pub(crate) fn number(&self, operations: &mut [Operation]) -> Option<Vec<Name>> {
         if !self.list.iter().any(|party| party.is_client) {
             return Some(Vec::new());

@@ -12,7 +12,7 @@ use crate::json_keys;
 use crate::record::Record;
 
 impl Pairing {
-    /// Takes one whole operation. Those come in any order; their times tell it.
+    /// Adds a complete operation. Records may arrive in any order and are sorted by time later.
     pub(crate) fn record(&mut self, record: Record, at: Place) -> Result<(), ReadError> {
         let is_nil_read = record.outcome == Outcome::Ok && only_gives(&record.function) && record.result.is_nil();
         for (name, value, _) in record.unused {
@@ -27,7 +27,7 @@ impl Pairing {
             }
             Who::Nobody => None,
         };
-        // Either may make the unit finer in which the other is counted.
+        // Either timestamp may refine the unit of the other.
         if let Some(time) = record.returned.filter(|_| self.account.thousandths == 0) {
             self.counted(time, at)?;
         }
@@ -53,8 +53,8 @@ impl Pairing {
         Ok(())
     }
 
-    /// Puts records in the order of their calls. What a process does while it is busy is taken as done by
-    /// another: many clients have several requests under way.
+    /// Sorts records by call time. Many clients pipeline requests, so an overlapping operation of one process is
+    /// assigned to a new process.
     pub(super) fn put_records(&mut self) {
         let mut records = std::mem::take(&mut self.records);
         records.sort_by_key(|(operation, ..)| (operation.invoked.time_ns, operation.completed.map(|end| end.time_ns)));

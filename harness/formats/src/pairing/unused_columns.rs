@@ -7,10 +7,10 @@ use duress_core::history::syntax::quote;
 use duress_core::history::{Operation, Outcome, Value};
 use smol_str::SmolStr;
 
-/// How many unused columns are named.
+/// The maximum number of unused columns reported by name.
 const MAX_COLUMNS: usize = 16;
 
-/// How many values of each column are compared with the written values.
+/// The maximum number of values per column to compare with written values.
 const MAX_SAMPLES: usize = 64;
 
 #[derive(Default)]
@@ -18,9 +18,9 @@ pub(super) struct UnusedColumns(Vec<Column>);
 
 struct Column {
     name: SmolStr,
-    /// It has a value on nil reads only.
+    /// Whether the column has values only on nil reads.
     only_on_nil_reads: bool,
-    /// Its first values on nil reads.
+    /// The column's first values on nil reads.
     samples: Vec<Value>,
 }
 

@@ -1,6 +1,5 @@
-//! Calls and returns of methods, a line each, as Violat and LiMo have them: `[1] call push(5)`, then
-//! `[1] return`. The number names the operation, or the thread that does one at a time. `#` begins a
-//! comment; `# @object atomic-queue` says what it is of.
+//! Reads the method calls and returns of Violat and LiMo: `[1] call push(5)`, then `[1] return`. The number identifies
+//! an operation or a thread. `#` starts a comment, and `# @object atomic-queue` names the data type.
 
 use std::io::Read;
 
@@ -28,7 +27,7 @@ fn parts(line: &str) -> Option<(&str, &str, usize)> {
 }
 
 pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
-    // What each open call is of, and the result that already stood with the call.
+    // The function of each pending call, and any result recorded with the call.
     let mut open: std::collections::HashMap<String, (Function, Value)> = Default::default();
     let mut object = String::new();
     while let Some((start, end)) = source.line()? {
@@ -113,7 +112,7 @@ fn entry(
             None => call.split_once(' ').unwrap_or((call, "")),
         };
         let (function, argument) = (method_of(method.trim(), object), values(arguments));
-        // Some say here what a read is to give back.
+        // Some tools record a read's result in its call.
         let gives = only_gives(&function);
         let (value, told) = if gives { (Value::Nil, argument) } else { (argument, Value::Nil) };
         if !gives && is_empty(&value) {
@@ -146,7 +145,7 @@ fn values(text: &str) -> Value {
     if values.len() == 1 { values.pop().unwrap_or_default() } else { Value::Vector(values) }
 }
 
-/// A method as the operation that it is of its object: queues and stacks may both have `add` and `rem`.
+/// Maps a method to a function of the given data type. Both queues and stacks may use `add` and `rem`.
 fn method_of(method: &str, object: &str) -> Function {
     let name = match (method, object) {
         ("add" | "put" | "enq", object) if object.contains("queue") => "enqueue",

@@ -1,5 +1,4 @@
-//! Our own events as imported operations: those of a stored run, format 1 or 2, with every event
-//! kept.
+//! Reads the native events of a stored run (format 1 or 2) as operations, keeping every event.
 
 use std::io::Read;
 
@@ -13,8 +12,7 @@ use crate::pairing::processes::Who;
 use crate::pairing::{Entry, Kind, Pairing};
 use crate::timestamp::Stamp;
 
-/// Reads all lines. A last line without a line break was cut off by a crash, and is left out if it
-/// is no event.
+/// Reads all lines. An unterminated last line that does not parse was truncated by a crash and is dropped.
 pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
     let mut last = Time(0);
     while let Some((start, end)) = source.line()? {
@@ -54,7 +52,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
     Ok(())
 }
 
-/// What an event says of an operation or a fault; nothing for all others.
+/// Converts an operation or fault event to an entry. `None` for other events.
 fn entry(event: &Event) -> Result<Option<Entry>, String> {
     let time_ns = i64::try_from(event.time.0).ok();
     let of = |kind, who, function, key, value| Entry {

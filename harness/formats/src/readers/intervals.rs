@@ -19,7 +19,7 @@ pub(crate) fn is_interval(line: &str) -> bool {
         && [start, end].iter().all(|time| time.parse::<u64>().is_ok()))
 }
 
-/// Reads PolyLin's lines; `#` begins a comment. What takes something out says what, and -1 is nothing.
+/// Reads PolyLin's lines; `#` starts a comment. The value of a removal is its result, and -1 means empty.
 pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
     while let Some((start, end)) = source.line()? {
         let line = &source.window()[start..end];

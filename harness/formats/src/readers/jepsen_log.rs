@@ -1,8 +1,7 @@
-//! Operations in columns, as Jepsen prints them: `4<TAB>:invoke<TAB>:cas<TAB>[2 4]`, with an error
-//! behind where there is one; tabs may have become spaces. In Jepsen's log they stand behind the name
-//! of the logger and a dash or colon, in `history.txt` alone. Other lines of a log are passed over,
-//! but a line of that logger that begins like an operation has to be one, and other lines
-//! that look like operations are counted.
+//! Reads Jepsen's columnar format: `4<TAB>:invoke<TAB>:cas<TAB>[2 4]`, with an optional error. Spaces may replace tabs.
+//!
+//! In a log, the columns follow the logger name and a dash or colon; `history.txt` has no prefix. A line of that logger
+//! that starts like an operation must parse. Other lines are skipped, and counted if they resemble operations.
 
 use std::io::Read;
 
@@ -15,13 +14,13 @@ use crate::input::source::Source;
 use crate::pairing::processes::Who;
 use crate::pairing::{Entry, Kind, Pairing};
 
-/// The loggers that operations are logged by, newer versions' second.
+/// The operation loggers of older and newer Jepsen versions.
 pub(crate) const MARKS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// Where operations stand.
+/// The position of operations in a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Columns {
-    /// Behind one of [`MARKS`], in lines among others.
+    /// After one of [`MARKS`], mixed with other log lines.
     Marked,
     /// From the beginning of every line that is not blank.
     Bare,
@@ -68,7 +67,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: Columns, pairing: &
     Ok(())
 }
 
-/// The types, as columns have them.
+/// The values of the type column.
 const KINDS: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 /// Whether a line has the columns of an operation.
@@ -81,7 +80,7 @@ pub(crate) fn is_marked(text: &[u8]) -> bool {
     MARKS.iter().any(|mark| text.windows(mark.len()).any(|part| part == mark.as_bytes()))
 }
 
-/// Whether a process, a type and a function stand here.
+/// Whether `text` starts with a process, a type and a function.
 fn has_columns(text: &str) -> bool {
     let mut parser = Parser::new(text, 0);
     let process = matches!(parser.peek(), Ok(Some(_))) && parser.value().is_ok();
@@ -89,10 +88,9 @@ fn has_columns(text: &str) -> bool {
     kind && matches!(parser.peek(), Ok(Some(b':')))
 }
 
-/// Where the process stands, if the line logs an operation: after a mark and its dash or colon, one
-/// word and a tab; or a process and a type; or a process as Jepsen names them, and a keyword. Whatever else
-/// the log has there, a type with a keyword behind it tells where its process is; and an operation map stands
-/// for itself.
+/// The offset of the operation in a log line, if any. After the logger prefix, this accepts a word and a tab, a process
+/// and a type, or a Jepsen process name and a keyword. Failing that, it searches for an operation map, or for a type
+/// followed by a keyword.
 pub(crate) fn operation_start(line: &str) -> Option<usize> {
     let after = MARKS.iter().find_map(|mark| Some(line.find(mark)? + mark.len()))?;
     let rest = line[after..].trim_start_matches([' ', '\t']);
@@ -108,7 +106,7 @@ pub(crate) fn operation_start(line: &str) -> Option<usize> {
     if rest.split_once([' ', '\t']).is_some_and(|(one, next)| named(one) && next.trim_start().starts_with(':')) {
         return at;
     }
-    // Who asked need not be said there.
+    // An operation map may omit the process.
     let map = rest.find('{').filter(|_| {
         let typed =
             rest.split(":type").nth(1).is_some_and(|kind| KINDS.iter().any(|k| kind.trim_start().starts_with(k)));
@@ -117,7 +115,7 @@ pub(crate) fn operation_start(line: &str) -> Option<usize> {
     map.or_else(|| before_type(rest)).map(|within| line.len() - rest.len() + within)
 }
 
-/// Where the word begins that stands before a type and a function.
+/// The offset of the token that precedes a type and a function.
 fn before_type(text: &str) -> Option<usize> {
     let of = |kind: &&str| {
         let mut places = text.match_indices(*kind);
@@ -135,7 +133,7 @@ fn before_type(text: &str) -> Option<usize> {
     KINDS.iter().filter_map(of).min()
 }
 
-/// Whether a line says what an operation says: one of another logger, or one that was broken or escaped on its way.
+/// Whether a line resembles an operation, perhaps from another logger, or damaged or escaped in transit.
 pub(crate) fn looks_like_one(line: &str) -> bool {
     let behind = |separator: &str| line.split_once(separator).is_some_and(|(_, rest)| has_columns(rest));
     KINDS.iter().any(|kind| line.contains(kind))
@@ -145,7 +143,7 @@ pub(crate) fn looks_like_one(line: &str) -> bool {
             || ["\t", "\\t", "#011"].iter().any(|tab| has_type(line, tab)))
 }
 
-/// Whether a type stands between two tabs, which are written so.
+/// Whether `text` has a type between two occurrences of `tab`.
 fn has_type(text: &str, tab: &str) -> bool {
     text.split(tab)
         .skip(1)
@@ -180,12 +178,12 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, Fault> {
         ));
     }
     let rest = parser.rest().trim();
-    // Anything may be an error, but for what lost its line break.
+    // Any trailing text is a valid error, except another operation after a lost line break.
     if has_type(parser.rest(), "\t") || operation_start(rest).is_some_and(|at| has_columns(&rest[at..])) {
         return Err(Fault::new(parser.at(), "another operation follows on this line; each needs a line of its own"));
     }
     let error = match (kind, parser.peek()) {
-        // Jepsen prints what went wrong as it is, without quotes.
+        // Jepsen prints error messages without quotes.
         (Kind::Complete(Outcome::Fail | Outcome::Info), _) if !rest.is_empty() => {
             Some(rest.parse().unwrap_or_else(|_| Value::Text(rest.into())))
         }

@@ -26,7 +26,7 @@ pub(crate) enum Syntax {
     Records,
 }
 
-/// What stands next in the text.
+/// The next item in the input.
 enum Step {
     /// An entry, and the names of its unused JSON fields.
     Entry(Entry, Vec<SmolStr>),
@@ -45,7 +45,7 @@ struct Brackets {
     closed: bool,
 }
 
-/// `columns` says which field of a record is which; operation maps have names of their own, but for the time.
+/// Reads all entries. `columns` maps the fields of records; for operation maps it applies only to the time.
 pub(crate) fn read<R: Read>(
     source: &mut Source<R>,
     syntax: Syntax,
@@ -100,7 +100,7 @@ pub(crate) fn read<R: Read>(
     }
 }
 
-/// What stands next, and where it begins.
+/// Parses the next item and returns it with its offset.
 fn step(
     parser: &mut Parser<'_>,
     syntax: Syntax,
@@ -148,7 +148,7 @@ fn step(
     Ok((step, at))
 }
 
-/// The entry that a text is, if it is one and nothing else.
+/// Parses input that consists of exactly one entry.
 pub(crate) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
     line_and_unused(parser, syntax).map(|(entry, _)| entry)
 }
@@ -161,7 +161,7 @@ pub(crate) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option
     rest.is_none().then_some((entry, unused))
 }
 
-/// The fields that mean something to us.
+/// The recognized fields of an operation map.
 #[derive(Default)]
 pub(crate) struct Fields {
     kind: Option<Kind>,
@@ -170,12 +170,12 @@ pub(crate) struct Fields {
     value: Option<Value>,
     key: Option<Value>,
     error: Option<Value>,
-    /// What was thrown, by its class.
+    /// The class of the thrown exception.
     exception: Option<Value>,
     time: Option<Stamp>,
     /// A time that goes by another name.
     other_time: Option<Stamp>,
-    /// A field that is called as people call results: its name, its place, and whether it is a number.
+    /// A field whose name suggests a result: its name, its offset and whether it is a number.
     other_value: Option<(SmolStr, usize, bool)>,
     index: Option<i64>,
     committed: Option<i64>,
@@ -203,7 +203,7 @@ fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Resu
         }
     }
     let missing = |name: &str| Fault::new(start, format!("the operation has no :{name}"));
-    // A read of nil may tell nothing, so this one would go unjudged.
+    // A nil read may be unconstrained, so this result would silently go unchecked.
     if let Some((name, at, is_number)) = &fields.other_value
         && fields.kind == Some(Kind::Complete(Outcome::Ok))
         && fields.function.as_ref().is_some_and(Function::reads)
@@ -319,7 +319,7 @@ fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: 
         }
         let at = parser.at();
         let Some(name) = parser.keyword()? else {
-            // A key that can't be one of ours.
+            // Skip a non-keyword key and its value.
             parser.value()?;
             parser.value()?;
             continue;
@@ -333,7 +333,7 @@ fn edn_fields(parser: &mut Parser<'_>, start: usize, columns: &Columns, fields: 
     Ok(())
 }
 
-/// A field of an EDN map, when the parser stands before its value.
+/// Parses the value of an EDN field.
 fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
     match name {
         "type" => {
@@ -360,7 +360,7 @@ fn edn_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>
     }
 }
 
-/// A field of a JSON map, when the parser stands before its value.
+/// Parses the value of a JSON field.
 fn json_field(fields: &mut Fields, name: &str, at: usize, parser: &mut Parser<'_>) -> Result<(), Fault> {
     let spot = parser.at();
     let value = exact_time(name, parser).map_or_else(|| parser.json_value(), Ok)?;
@@ -393,8 +393,7 @@ impl Fields {
     const NAMES: [&str; 10] =
         ["process", "value", "time", "index", "key", "error", "exception", "final?", "commit-ts", "commit_ts"];
 
-    /// Sets the field whose name stands at byte `at` and whose value stands at byte `spot`; others
-    /// mean nothing.
+    /// Sets a recognized field. `at` is the byte offset of its name, and `value_offset` that of its value.
     fn set(&mut self, name: &str, at: usize, value: Value, spot: usize) -> Result<(), Fault> {
         match name {
             "process" if value == Value::Nil => Ok(()),
@@ -431,7 +430,7 @@ impl Fields {
                 None => Ok(()),
             },
             _ => {
-                // Something else may go by such a name, too.
+                // A field with a time-like name may hold something else.
                 let time = Stamp::of(&value).filter(|_| Field::Time.may_be_called(name));
                 self.other_time = self.other_time.or(time);
                 if !value.is_nil() && (Field::Result.may_be_called(name) || matches!(name, "val" | "v" | "Value")) {
@@ -453,7 +452,7 @@ fn class(thrown: Value) -> Value {
     }
 }
 
-/// A name that is no keyword still names a function: `nil`, `"read"`, `read`.
+/// Converts a non-keyword function name: `nil`, `"read"`, `read`.
 fn function_of(value: Value) -> Function {
     match value {
         Value::Text(name) | Value::Symbol(name) => Function::named(&name),

@@ -1,11 +1,10 @@
-//! Transactions on registers that tell nothing of time, only whose they are and in which order each did
-//! its own. Testers of weak isolation keep them so:
+//! Reads register transactions that have session order but no timestamps, as weak-isolation checkers store them:
 //!
-//! - Plume and PolySI: `w(key,value,session,transaction)`, a line for each micro-operation. Transaction
-//!   -1 is any that was aborted; `?`, which is ours alone, one whose end nobody knows.
+//! - Plume and PolySI: one `w(key,value,session,transaction)` per micro-operation. Transaction -1 is aborted; `?`, a
+//!   Duress extension, is indeterminate.
 //! - AWDIT's tests: `w key value`, with a line of `-` between transactions and one of `=` between sessions.
 //!
-//! Zero is what a key holds before it is written, unless somebody writes it.
+//! A read of zero observes the initial state, unless zero is written to that key.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Read;
@@ -86,7 +85,7 @@ struct Transaction {
 
 pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Imported, ReadError> {
     let mut transactions: Vec<Transaction> = Vec::new();
-    // Which transaction each name of a session is.
+    // Maps a session and transaction ID to the transaction's index.
     let mut named: HashMap<(u64, i128), usize> = HashMap::new();
     let (mut session, mut open) = (0, false);
     while let Some((start, end)) = source.line()? {
@@ -106,7 +105,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
             let found = plume(line);
             let mut place = |(session, name)| *named.entry((session, name)).or_insert(transactions.len());
             let at = found.as_ref().map(|line| match word(line.transaction) {
-                // They have no names: each write may be another's.
+                // Aborted transactions have no IDs, so each line is a separate one.
                 Some(-1) => (transactions.len(), Outcome::Fail),
                 Some(name) => (place((line.session, name)), Outcome::Ok),
                 None => (place((line.session, i128::MIN)), Outcome::Info),

@@ -1,10 +1,9 @@
-//! Binary histories of transactions, as the text that Plume has for the same: DBCop's `history.bincode`, and
-//! the log that each client of Cobra's writes.
+//! Transcodes DBCop's `history.bincode` and Cobra's client logs to Plume text.
 
 use std::fmt::Write as _;
 use std::io::{self, Read};
 
-/// How many bytes tell what a file is.
+/// The number of bytes needed to detect a format.
 pub(crate) const MAGIC: usize = 10;
 
 /// A binary format.
@@ -17,22 +16,22 @@ pub(crate) enum Binary {
     },
 }
 
-/// What a file is by its first bytes. Neither format has a mark of its own, but no text begins like this.
+/// Detects a format from its first bytes. Neither has a magic number, but no text starts like them.
 pub(crate) fn recognize(magic: &[u8]) -> Option<Binary> {
     let (first, rest) = magic.split_first_chunk::<8>()?;
     let number = u64::from_le_bytes(*first);
     match (first[0], rest) {
-        // The number of a transaction, and what it does first.
+        // A transaction ID and its first record type.
         (b'S', [last, b'R' | b'W' | b'C' | b'A']) if !first[1..].iter().chain([last]).all(u8::is_ascii_graphic) => {
             Some(Binary::Cobra { session: 0 })
         }
-        // The number of the history, and how many nodes there were.
+        // The history ID and the node count.
         _ if number < 1 << 32 => Some(Binary::DbCop),
         _ => None,
     }
 }
 
-/// The history as text; it may be `limit` bytes long.
+/// Transcodes at most `limit` bytes of input to text.
 pub(crate) fn text(from: impl Read, binary: Binary, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
@@ -77,11 +76,11 @@ impl Bytes<'_> {
     }
 
     fn dbcop(&mut self) -> Result<String, String> {
-        // Its number, and how many nodes, variables, transactions and events there are.
+        // Skip the ID and the counts of nodes, variables, transactions and events.
         for _ in 0..5 {
             self.little()?;
         }
-        // What it is, and when it began and ended.
+        // Skip the description and the start and end times.
         for _ in 0..3 {
             let length = usize::try_from(self.little()?).unwrap_or(usize::MAX);
             self.at = self.at.checked_add(length).filter(|at| *at <= self.all.len()).ok_or("it ends early")?;
@@ -100,7 +99,7 @@ impl Bytes<'_> {
                     let kind = if writes { 'w' } else { 'r' };
                     match committed && done {
                         true => writeln!(text, "{kind}({key},{value},{session},{number})"),
-                        // What it didn't read tells nothing.
+                        // Keep aborted writes, but drop aborted reads.
                         false if writes => writeln!(text, "w({key},{value},{session},-1)"),
                         false => Ok(()),
                     }
@@ -116,10 +115,10 @@ impl Bytes<'_> {
     }
 
     fn cobra(&mut self, session: usize) -> Result<String, String> {
-        /// What stands for the state before the first write.
+        /// The write IDs that denote the initial state.
         const INITIAL: [i64; 2] = [0xbebe_ebee, 0xdead_beef];
         let mut text = String::new();
-        // What the transaction at hand did.
+        // The steps of the current transaction.
         let mut steps: Vec<(char, i64, i64)> = Vec::new();
         let mut open = None;
         let mut number = 0u64;
@@ -151,7 +150,7 @@ impl Bytes<'_> {
                 (other, _) => return Err(format!("{:?} can't stand here", char::from(other))),
             }
         }
-        // Nobody knows how the last one ended.
+        // An unfinished last transaction is indeterminate.
         put(&mut steps, "?");
         Ok(text)
     }

@@ -10,7 +10,7 @@ use std::io::{self, Read};
 
 use serde::Deserialize;
 
-/// How many bytes [`is_json`] needs.
+/// The number of bytes that [`is_json`] needs.
 pub(crate) const HEAD: usize = 256;
 
 #[derive(Deserialize)]

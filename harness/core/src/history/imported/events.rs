@@ -1,4 +1,4 @@
-//! Imported operations as events of our own.
+//! Converts imported operations to native events.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -10,16 +10,16 @@ use crate::history::{
     Time, Value,
 };
 
-/// A history in our own events, and what the conversion had to leave out or weaken.
+/// A history as native events, with counts of the information lost in conversion.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Converted {
-    /// Header, invocations, completions and the end. Times are those of the text where all
-    /// entries have one (kept from running backwards), otherwise an entry's position in ns.
+    /// The header, invocations, completions and end event. Times come from the input, made monotonic, if all entries
+    /// have one. Otherwise an entry's index is its time in ns.
     pub events: Vec<Event>,
-    /// How many failed operations assert something ([`Known::NotHeld`]) that events can't say.
-    /// `invalid` holds all the same; `valid` only for the history without these assertions.
+    /// The number of failed operations whose assertion ([`Known::NotHeld`]) events cannot express. An `invalid` verdict
+    /// still holds; `valid` holds only for the history without these assertions.
     pub weakened: usize,
-    /// How many successful reads were left out because their result tells nothing.
+    /// The number of successful reads dropped because their result is unconstrained.
     pub unconstrained: usize,
 }
 
@@ -32,7 +32,7 @@ impl Imported {
         let history = self.with_completions(&mut |_| ());
         let mut weakened = 0;
         let mut unconstrained = 0;
-        // (position in the text, time, what)
+        // (index in the input, time, event)
         let mut entries: Vec<(u64, Option<i64>, EventKind)> = Vec::with_capacity(self.operations.len() * 2);
         for operation in &history.operations {
             let known = operation.known(self.conventions);
@@ -98,8 +98,7 @@ impl Imported {
         Cow::Owned(history)
     }
 
-    /// What was given back; what goes without saying is left out. Porcupine's missing key
-    /// reads as the empty text.
+    /// The result to store, or nil if it is implicit. In Porcupine, a missing key reads as the empty string.
     fn result(&self, operation: &Operation, op: &Op) -> Value {
         match &operation.result {
             Some(_) if operation.outcome != Outcome::Ok => Value::Nil,
@@ -125,7 +124,7 @@ fn events(entries: Vec<(u64, Option<i64>, EventKind)>) -> Vec<Event> {
     let mut last = Time(0);
     for (index, time, kind) in entries {
         let time = if timed { time.and_then(|t| u64::try_from(t).ok()).unwrap_or(index) } else { index };
-        // Jepsen stamps before it orders, so times of neighbours may be swapped.
+        // Jepsen takes timestamps before ordering entries, so adjacent times may be out of order.
         last = last.max(Time(time));
         events.push(Event { time: last, kind });
     }

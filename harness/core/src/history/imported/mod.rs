@@ -1,4 +1,4 @@
-//! What an import gives: operations of any model, with values as they were written.
+//! Imported histories: operations of any model, with their original values.
 
 mod events;
 
@@ -7,61 +7,59 @@ use smol_str::SmolStr;
 pub use self::events::Converted;
 use crate::history::{Conventions, Event, EventKind, Format, Moment, Operation, Phase, Process, Value};
 
-/// Something that was done by no client: Jepsen's nemesis, and whoever only ever has `info`.
+/// An entry of a non-client process: Jepsen's nemesis, or any process with only `info` entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NemesisEntry {
     /// The process's name, such as `:nemesis`.
     pub process: Value,
-    /// What was done.
+    /// The function name.
     pub function: SmolStr,
-    /// Its value.
+    /// The entry's value.
     pub value: Value,
-    /// When.
+    /// The entry's position and time.
     pub at: Moment,
 }
 
-/// A process that has a name and no number in the text.
+/// A process that the input identifies by name instead of by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name {
-    /// The number that it was given.
+    /// The assigned number.
     pub process: Process,
-    /// Its name in the text.
+    /// The name in the input.
     pub name: Value,
 }
 
-/// Something that was read in a way that whoever judges should know: what was left out, what was
-/// taken for something else.
+/// A note about entries that the reader dropped or reinterpreted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
-    /// What, and what was made of it, as the end of a sentence that begins with how many: "answers of
-    /// false, taken as not having happened".
+    /// A description that follows the count in a sentence: "answers of false, taken as not having happened".
     pub what: String,
-    /// How many there are.
+    /// The number of occurrences.
     pub count: usize,
-    /// The line of the first.
+    /// The line of the first occurrence.
     pub line: usize,
 }
 
-/// What is to be known of how a history was read.
+/// Metadata about how a history was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
     /// Clients that have names instead of numbers, in the order of their numbers.
     pub names: Vec<Name>,
-    /// What was left out or taken for something else.
+    /// Notes about dropped or reinterpreted entries.
     pub remarks: Vec<Remark>,
     /// The position of the first operation that is marked as a final one (Maelstrom's `:final?`).
     pub final_from: Option<u64>,
-    /// The history was cut out of a longer one, so nobody knows what was there when it begins.
+    /// Whether the history is an excerpt of a longer one, so that its initial state is unknown.
     pub excerpt: bool,
-    /// The processes that had begun an operation before, each its first, in ascending order. It may have happened then, too.
+    /// The processes whose first operation was invoked, and may have taken effect, before the excerpt. Sorted.
     pub before: Vec<Process>,
-    /// How often the unit of the text's times was cut into thousandths, for some times had a fraction. Seconds have
-    /// become nanoseconds then.
+    /// The number of times that timestamps were scaled by 1000 to remove fractions, which turns seconds into
+    /// nanoseconds.
     pub thousandths: u32,
 }
 
 impl Account {
-    /// Adds to what was remarked.
+    /// Records an occurrence of a note.
     #[doc(hidden)]
     pub fn remark(&mut self, what: &str, line: usize) {
         match self.remarks.iter_mut().find(|remark| remark.what == what) {
@@ -80,29 +78,29 @@ impl Account {
 /// A history that was read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Imported {
-    /// How it was written.
+    /// The source format.
     pub format: Format,
-    /// What its ambiguous cases mean.
+    /// The interpretation of nil reads and failures.
     pub conventions: Conventions,
     /// The operations of clients, in the order of their invocations.
     pub operations: Vec<Operation>,
-    /// What was done by no client, in order.
+    /// The entries of non-client processes, in order.
     pub nemesis: Vec<NemesisEntry>,
-    /// Invocations and completions together, the nemesis's included.
+    /// The total number of invocations and completions, including those of the nemesis.
     pub entries: u64,
     /// Whether `key` was taken from independent tuples.
     pub independent: bool,
-    /// The events, of one of our own histories.
+    /// The events, if this is a native history.
     pub events: Vec<Event>,
-    /// Whether the last line of one of our own was cut off by a crash, or the history was converted from a run that
-    /// was cut short.
+    /// Whether a crash truncated the last line of a native history, or the history was converted from an interrupted
+    /// run.
     pub truncated: bool,
-    /// What is to be known of how it was read.
+    /// Metadata about the import.
     pub account: Account,
 }
 
 impl Imported {
-    /// Whether a moment is among the last, after everything was healed.
+    /// Whether a moment is in the final phase, after all faults were healed.
     #[doc(hidden)]
     pub fn is_final(&self, at: Moment) -> bool {
         self.account.final_from.is_some_and(|from| at.index >= from)

@@ -5,12 +5,12 @@ use super::table::Table;
 use crate::history::registers::{self, Action, PENDING};
 use crate::history::{Imported, transactions};
 
-/// A history in numbers.
+/// Operations encoded as integers.
 #[derive(Debug)]
 pub enum Numbers {
-    /// Of registers, without the operations that carry no information.
+    /// Register operations, without those that carry no information.
     Registers(registers::History),
-    /// Of transactions.
+    /// Transactions.
     Transactions(transactions::History),
 }
 

@@ -1,16 +1,16 @@
-//! A reader of EDN over one text. It borrows; only values that are kept are built.
+//! An EDN parser that borrows its input and builds only the values that are kept.
 //!
-//! Its work is linear in the text and its stack bounded by [`MAX_DEPTH`].
+//! Parsing takes linear time, and recursion is bounded by [`MAX_DEPTH`].
 
 use smol_str::{SmolStr, SmolStrBuilder};
 
 use super::Value;
 use super::number::number;
 
-/// How deep values may be nested, discards and tags included.
+/// The maximum nesting depth, including discards and tags.
 pub const MAX_DEPTH: usize = 128;
 
-/// How many characters a number may have.
+/// The maximum length of a number, in characters.
 pub const MAX_DIGITS: usize = 4096;
 
 /// A cursor that parses EDN or JSON values from a text.
@@ -18,7 +18,7 @@ pub struct Parser<'a> {
     text: &'a str,
     bytes: &'a [u8],
     at: usize,
-    /// The values being read around the present one.
+    /// The current nesting depth.
     depth: usize,
 }
 
@@ -52,7 +52,7 @@ impl<'a> Parser<'a> {
         self.at
     }
 
-    /// The next byte of something, after spaces, comments and discarded values; `None` at the end.
+    /// Skips whitespace, comments and discarded values, and returns the next byte. `None` at the end.
     #[inline]
     pub fn peek(&mut self) -> Result<Option<u8>, Fault> {
         loop {
@@ -77,13 +77,13 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Takes the byte that [`Parser::peek`] has just shown.
+    /// Consumes the byte that [`Parser::peek`] returned.
     #[inline]
     pub fn advance(&mut self) {
         self.at += 1;
     }
 
-    /// The next byte, whatever it is.
+    /// The next byte, without skipping whitespace.
     #[inline]
     pub fn byte(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
@@ -95,7 +95,7 @@ impl<'a> Parser<'a> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// Goes into a value that has parts; [`Parser::leave`] is its end.
+    /// Enters a nested value. Must be paired with [`Parser::leave`].
     #[inline]
     pub fn enter(&mut self, at: usize) -> Result<(), Fault> {
         self.depth += 1;
@@ -123,8 +123,7 @@ impl<'a> Parser<'a> {
         &self.text[start..self.at]
     }
 
-    /// Takes a decimal number with all its digits, for times that floating point would round. Takes nothing if
-    /// something else stands here.
+    /// Parses a decimal exactly, for timestamps that floating point would round. Consumes nothing on a mismatch.
     #[inline]
     pub fn exact_decimal(&mut self) -> Option<Value> {
         let start = self.at;
@@ -136,7 +135,7 @@ impl<'a> Parser<'a> {
         None
     }
 
-    /// The name of the keyword that begins here; `None`, and nothing taken, if none does.
+    /// Parses a keyword and returns its name. Consumes nothing on a mismatch.
     #[inline]
     pub fn keyword(&mut self) -> Result<Option<&'a str>, Fault> {
         if self.bytes.get(self.at) != Some(&b':') {
@@ -169,7 +168,7 @@ impl<'a> Parser<'a> {
         match first {
             None => Err(Fault::new(start, "the text ends where a value was expected")),
             Some(b'[') => Ok(Value::Vector(self.items(start, b']')?)),
-            // They are equal.
+            // Lists and vectors compare equal.
             Some(b'(') => Ok(Value::Vector(self.items(start, b')')?)),
             Some(b'{') => self.map(start),
             Some(b'"') => Ok(Value::Text(self.string()?)),
@@ -216,7 +215,7 @@ impl<'a> Parser<'a> {
                 None => return Err(unclosed(start, self.bytes[start])),
                 Some(_) => {
                     let item = self.value()?;
-                    // Most have two items, and there are millions of them: no room for four.
+                    // Histories have millions of pairs, so avoid `Vec`'s default capacity of four.
                     if items.is_empty() {
                         items.reserve_exact(2);
                     }
@@ -277,7 +276,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A text in quotes.
+    /// Parses a quoted string.
     pub fn string(&mut self) -> Result<SmolStr, Fault> {
         let start = self.at;
         self.at += 1;
@@ -403,7 +402,7 @@ impl<'a> Parser<'a> {
 impl std::str::FromStr for Value {
     type Err = String;
 
-    /// Reads EDN. The error says what is wrong, in words.
+    /// Parses EDN.
     fn from_str(text: &str) -> Result<Value, String> {
         let mut parser = Parser::new(text, 0);
         match parser.value() {
@@ -424,7 +423,7 @@ pub fn unclosed(at: usize, open: u8) -> Fault {
     Fault::new(at, format!("the text ends before this {:?} is closed", open as char))
 }
 
-/// A part of the text as it may stand in a message: short, and without control characters.
+/// Truncates and escapes input for use in a message.
 pub fn quote(text: &str) -> String {
     let mut quoted: String = text.chars().take(40).flat_map(char::escape_debug).collect();
     if text.chars().nth(40).is_some() {
@@ -433,7 +432,7 @@ pub fn quote(text: &str) -> String {
     quoted
 }
 
-/// An error at a byte of the text that is in memory, before lines were counted.
+/// A syntax error at a byte offset, not yet resolved to a line and column.
 #[derive(Debug)]
 pub struct Fault {
     /// The byte offset of the error.

@@ -1,17 +1,17 @@
-//! JSON as values of EDN, and back. What JSON has no word for stands as `{"#edn": "…"}`.
+//! Maps JSON to EDN values. Values that JSON cannot express are written as `{"#edn": "…"}`.
 //!
 //! | JSON | value |
 //! |---|---|
 //! | `null`, `true`, numbers, strings, arrays | the same |
 //! | an object | a map whose keys are whole numbers where they spell one, else keywords where they can be |
 //! | `["r", 1, null]`, three parts, the first `r`, `w` or `append` | a micro-operation `[:r 1 nil]` |
-//! | `{"#edn": "#{1 2}"}` | what the text says |
+//! | `{"#edn": "#{1 2}"}` | the embedded EDN value |
 
 use super::Value;
 use super::edn::{Fault, MAX_DIGITS, Parser, is_token, quote, unclosed};
 use super::number::number;
 
-/// The value that the text of an `{"#edn": "…"}` says.
+/// Parses the string of an `{"#edn": "…"}` escape.
 pub(super) fn edn(text: &str) -> Result<Value, String> {
     let mut parser = Parser::new(text, 0);
     match parser.value() {
@@ -22,7 +22,7 @@ pub(super) fn edn(text: &str) -> Result<Value, String> {
 }
 
 impl Parser<'_> {
-    /// The next byte of something, after spaces and commas; `None` at the end.
+    /// Skips whitespace and commas, and returns the next byte. `None` at the end.
     #[inline]
     pub fn json_peek(&mut self) -> Option<u8> {
         loop {
@@ -41,8 +41,8 @@ impl Parser<'_> {
         self.byte()
     }
 
-    /// The fields of the object that begins at byte `start` and whose brace was taken. `field` gets
-    /// each name and where it stands, when the parser stands before its value, and takes the value.
+    /// Parses the fields of the object at byte `start`, whose opening brace is already consumed. `field` receives each
+    /// name and its offset, and must consume the value.
     pub fn json_fields(
         &mut self,
         start: usize,
@@ -162,9 +162,9 @@ impl Parser<'_> {
     }
 }
 
-/// A number as JSON means it, which knows no difference between 1 and 1.0.
+/// Converts a JSON number. JSON does not distinguish 1 from 1.0.
 pub(super) fn of_float(number: f64) -> Value {
-    /// Up to here every whole number is one of floating point.
+    /// `f64` represents every integer up to this exactly.
     const EXACT: f64 = (1_u64 << 53) as f64;
     match number.fract() == 0.0 && number.abs() <= EXACT {
         true => Value::Int(number as i64),

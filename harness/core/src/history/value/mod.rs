@@ -1,15 +1,15 @@
 //! Values that operations, results and facts carry: those of extensible data notation
-//! (<https://github.com/edn-format/edn>), which JSON's are a part of. Values are canonical: equal
+//! (<https://github.com/edn-format/edn>), a superset of JSON's. Values are canonical: equal
 //! values are equal here, whatever way they were written.
 //!
-//! As text they are JSON, and nothing is lost on the way there and back:
+//! Values serialize to JSON and round-trip without loss:
 //!
 //! | JSON | value |
 //! |---|---|
 //! | `null`, `true`, numbers, strings, arrays | the same |
 //! | an object | a map whose keys are whole numbers where they spell one, else keywords where they can be |
 //! | `["r", 1, null]`, three parts, the first `r`, `w` or `append` | a micro-operation `[:r 1 nil]` |
-//! | `{"#edn": "#{1 2}"}` | what the text says |
+//! | `{"#edn": "#{1 2}"}` | the embedded EDN value |
 
 pub(super) mod edn;
 mod json;
@@ -28,7 +28,7 @@ pub enum Value {
     Nil,
     /// `true`, `false`.
     Bool(bool),
-    /// A whole number that fits, with or without the suffix `N`.
+    /// An integer that fits in `i64`, with or without the suffix `N`.
     Int(i64),
     /// Any other number, canonically written: larger whole numbers as digits, ratios as `1/3`,
     /// floating point as Rust prints the nearest `f64`, decimals as they stand with their `M`.
@@ -52,7 +52,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// A map of these entries, in any order; the error is a key that is there twice.
+    /// Builds a map from unsorted entries. A duplicate key is returned as the error.
     pub fn map(mut entries: Vec<(Value, Value)>) -> Result<Value, Value> {
         entries.sort();
         match entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
@@ -72,13 +72,13 @@ impl Value {
         Value::Map(fields.into_iter().map(|(name, value)| (Value::keyword(name), value)).collect())
     }
 
-    /// Whether it is nothing.
+    /// Whether the value is nil.
     #[inline]
     pub const fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
 
-    /// The text.
+    /// The value as a string.
     #[inline]
     pub fn as_text(&self) -> Option<&SmolStr> {
         match self {
@@ -87,7 +87,7 @@ impl Value {
         }
     }
 
-    /// The whole number, if it is not negative. It may go up to `u64::MAX`.
+    /// The value as an integer in `0..=u64::MAX`.
     #[inline]
     pub fn as_u64(&self) -> Option<u64> {
         match self {
@@ -97,7 +97,7 @@ impl Value {
         }
     }
 
-    /// The whole number.
+    /// The value as an integer.
     #[inline]
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -124,7 +124,7 @@ impl Value {
         }
     }
 
-    /// The value under a name of a map, be it a keyword or a text.
+    /// Looks up a keyword or string key in a map.
     pub fn get(&self, name: &str) -> Option<&Value> {
         match self {
             Value::Map(entries) => {

@@ -5,14 +5,14 @@ use smol_str::{SmolStr, format_smolstr};
 
 use super::Value;
 
-/// The number that a token spells; `None` if it spells none.
+/// Parses a token as a number.
 pub fn number(token: &str) -> Option<Value> {
     let (negative, digits) = match token.as_bytes() {
         [b'-', ..] => (true, &token[1..]),
         [b'+', ..] => (false, &token[1..]),
         _ => (false, token),
     };
-    // By far the most are short and plain.
+    // Fast path for short integers.
     if digits.len() < 19 && whole(digits) {
         let value = digits.bytes().fold(0, |value, digit| value * 10 + i64::from(digit - b'0'));
         return Some(Value::Int(if negative { -value } else { value }));
@@ -49,12 +49,12 @@ fn sign(negative: bool) -> &'static str {
     if negative { "-" } else { "" }
 }
 
-/// `0`, or digits that don't begin with it.
+/// Whether `digits` is an integer without leading zeros.
 fn whole(digits: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()) && (digits.len() == 1 || !digits.starts_with('0'))
 }
 
-/// Digits, then a fraction, an exponent or both. Nothing that `f64::from_str` takes besides.
+/// Whether `digits` is an integer followed by a fraction, an exponent or both. Stricter than `f64::from_str`.
 fn float(digits: &str) -> bool {
     let (mantissa, exponent) = match digits.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, Some(exponent)),

@@ -11,14 +11,13 @@ use super::Value;
 use super::json::{ESCAPE, edn, is_micro, key, of_float};
 
 impl Value {
-    /// The value that a text says in JSON, if it is JSON.
+    /// Parses JSON. `None` if it is malformed.
     pub fn from_json(text: &str) -> Option<Value> {
         serde_json::from_str(text).ok()
     }
 }
 
-/// The binary form: [`Value`], variant by variant. Formats such as postcard can't tell what comes
-/// next, so it has to stand there.
+/// A tagged mirror of [`Value`], for formats such as postcard that are not self-describing.
 #[derive(Serialize, Deserialize)]
 enum Binary {
     Nil,
@@ -68,7 +67,7 @@ impl Serialize for Value {
     }
 }
 
-/// A number that JSON has, and that reads back as it was.
+/// A number that round-trips through JSON.
 enum Plain {
     Whole(u64),
     Float(f64),

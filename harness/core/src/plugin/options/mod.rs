@@ -1,4 +1,4 @@
-//! What an option is.
+//! Option declarations.
 
 mod values;
 
@@ -8,94 +8,94 @@ use std::time::Duration;
 pub use self::values::{Draft, Opts, Value};
 use crate::plugin::NO_BUG;
 
-/// An option of a plug, declared once.
+/// The declaration of a plugin option.
 ///
-/// Made by the constructor of its type, and refined by [`or`](Opt::or), [`optional`](Opt::optional),
+/// Create one with the constructor for its type, and refine it with [`or`](Opt::or), [`optional`](Opt::optional),
 /// [`unset`](Opt::unset) and [`shrunk`](Opt::shrunk).
 #[derive(Clone, Copy, Debug)]
 pub struct Opt {
-    /// Its name, as in a scenario.
+    /// The name used in scenarios.
     pub name: &'static str,
-    /// What it can be.
+    /// The type and bounds.
     pub kind: Kind,
-    /// Whether it may be left empty (`null`).
+    /// Whether the value may be `null`.
     pub optional: bool,
-    /// What it is unless it is given.
+    /// The default.
     pub usual: Usual,
-    /// What it is for, in a sentence.
+    /// A one-sentence description.
     pub doc: &'static str,
-    /// Whether and how a hunt makes it smaller.
+    /// The shrinking strategy for hunts.
     pub shrink: Shrink,
-    /// From where to where a hunt draws it while it is what it usually is; a duration in milliseconds.
-    /// What the target promises must hold for all of them.
+    /// The range that hunts sample while the option has its default value, in milliseconds for durations. The target's
+    /// guarantees must hold over the whole range.
     pub hunted: Option<(u64, u64)>,
 }
 
-/// What an option can be.
+/// The type and bounds of an option.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     /// A whole number.
     Integer {
-        /// At least this.
+        /// The inclusive minimum.
         least: u64,
-        /// At most this.
+        /// The inclusive maximum.
         most: u64,
     },
     /// A number.
     Number {
-        /// At least this.
+        /// The inclusive minimum.
         least: f64,
-        /// At most this.
+        /// The inclusive maximum.
         most: f64,
     },
     /// A number from 0 to 100, with or without `%`.
     Percent,
     /// A duration.
     Duration {
-        /// At least this.
+        /// The inclusive minimum.
         least: Duration,
-        /// At most this.
+        /// The inclusive maximum.
         most: Duration,
     },
     /// `true` or `false`.
     Flag,
-    /// One of a few names, each with what it means.
+    /// One of a list of `(name, description)` choices.
     Choice(&'static [(&'static str, &'static str)]),
-    /// A text.
+    /// A string.
     Text {
-        /// What it must be, in words.
+        /// A description of valid values.
         wanted: &'static str,
-        /// Whether a text is that.
+        /// The validator.
         fits: fn(&str) -> bool,
-        /// Beginnings that are the harness's own.
+        /// Prefixes reserved for the harness.
         reserved: &'static [&'static str],
     },
-    /// A weight for each of a few names; what isn't named has none.
+    /// A weight for each name. Omitted names have weight zero.
     Weights {
         /// The names.
         names: &'static [&'static str],
-        /// No weight is greater.
+        /// The maximum weight.
         most: u64,
     },
     /// A planted bug's name, or [`NO_BUG`].
     Bug,
-    /// A list of texts, such as a program with its arguments.
+    /// A list of strings, such as a command and its arguments.
     Words,
-    /// A text for each of some names that nobody here knows, such as the variables of an environment.
+    /// A map from arbitrary names to strings, such as environment variables.
     Pairs,
-    /// A directory. One that is not absolute is meant from where the scenario's file is.
+    /// A directory. Relative paths start at the scenario file's directory.
     Folder,
-    /// A file's text: given by the file's path, or as it is if it has several lines.
+    /// File contents, given as a path or inline as a multi-line string.
     File,
-    /// Options of their own, under one name.
+    /// A group of nested options.
     Group(&'static [Opt]),
-    /// The same options for each of some names that nobody here knows.
+    /// A map from arbitrary names to groups of nested options.
     Groups(&'static [Opt]),
-    /// The same options again and again, in an order.
+    /// A list of groups of nested options.
     List(&'static [Opt]),
 }
 
-/// What an option is unless it is given.
+/// The default of an option.
 #[derive(Clone, Copy, Debug)]
 pub enum Usual {
     /// This whole number.
@@ -110,37 +110,37 @@ pub enum Usual {
     Name(&'static str),
     /// These weights, in the order of the names.
     Weights(&'static [u64]),
-    /// Nothing.
+    /// No value.
     Nothing,
-    /// It depends: on what was given, on what options declared before it are, or on the target.
+    /// Computed from explicit values, earlier options or the target.
     From {
-        /// On what and how, in words.
+        /// A description of the computation.
         words: &'static str,
-        /// The same as a function.
+        /// Computes the default.
         value: fn(&Draft<'_>) -> Value,
     },
 }
 
-/// How a hunt makes an option smaller.
+/// The strategy by which a hunt shrinks an option.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shrink {
-    /// Not at all.
+    /// The option is never shrunk.
     #[default]
     Never,
-    /// A number of things, of which a few are as good as many: a hunt's runs have up to four, and
-    /// shrinking tries one and two. Their sum is what a finding's size says of keys.
+    /// A count for which small values suffice: hunts use at most four, and shrinking tries one and two. The sum of
+    /// these counts is reported as a violation's number of keys.
     Few,
-    /// Something happens every so many times: the less it is, the sooner, and the shorter a finding.
+    /// An interval between events. Smaller values give shorter counterexamples.
     Less,
-    /// It follows another one down: at most as much as that.
+    /// Capped at the value of the named option.
     AtMost(&'static str),
 }
 
-/// How many clients work side by side: the name of [`Opt::concurrency`].
+/// The name of [`Opt::concurrency`].
 pub const CONCURRENCY: &str = "concurrency";
 /// Operations per second: the name of [`Opt::rate`].
 pub const RATE: &str = "rate";
-/// Operations in all: the name of [`Opt::ops`].
+/// The name of [`Opt::ops`].
 pub const OPS: &str = "ops";
 
 impl Opt {
@@ -176,12 +176,12 @@ impl Opt {
         Opt::new(name, Kind::Flag, Usual::Flag(usual), doc)
     }
 
-    /// One of a few names, each with what it means; the first unless it is given.
+    /// One of a list of `(name, description)` choices. The first is the default.
     pub const fn choice(name: &'static str, of: &'static [(&'static str, &'static str)], doc: &'static str) -> Opt {
         Opt::new(name, Kind::Choice(of), Usual::Name(of[0].0), doc)
     }
 
-    /// A text; `wanted` says in words what `fits` accepts.
+    /// A string with a validator and a description of valid values.
     pub const fn text(
         name: &'static str,
         wanted: &'static str,
@@ -208,107 +208,106 @@ impl Opt {
         Opt::new("bug", Kind::Bug, Usual::Name(NO_BUG), "A planted bug, to test the tester with.")
     }
 
-    /// Any text; none unless it is given.
+    /// An optional string.
     pub const fn phrase(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(name, Kind::Text { wanted: "a text", fits: |_| true, reserved: &[] }, Usual::Nothing, doc).optional()
     }
 
-    /// A list of texts; none unless it is given.
+    /// An optional list of strings.
     pub const fn words(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(name, Kind::Words, Usual::Nothing, doc).optional()
     }
 
-    /// A text for each of some names; none unless they are given.
+    /// An optional map from names to strings.
     pub const fn pairs(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(name, Kind::Pairs, Usual::Nothing, doc).optional()
     }
 
-    /// A directory; the one of the scenario's file unless it is given.
+    /// A directory, by default that of the scenario file.
     pub const fn folder(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(name, Kind::Folder, Usual::Name("."), doc)
     }
 
-    /// The text of a file; none unless it is given.
+    /// The contents of an optional file.
     pub const fn file(name: &'static str, doc: &'static str) -> Opt {
         Opt::new(name, Kind::File, Usual::Nothing, doc).optional()
     }
 
-    /// Options of their own; none unless they are given.
+    /// An optional group of nested options.
     pub const fn group(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
         Opt::new(name, Kind::Group(options), Usual::Nothing, doc).optional()
     }
 
-    /// The same options for each of some names; none unless they are given.
+    /// An optional map from names to groups of nested options.
     pub const fn groups(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
         Opt::new(name, Kind::Groups(options), Usual::Nothing, doc).optional()
     }
 
-    /// The same options any number of times; none unless they are given.
+    /// An optional list of groups of nested options.
     pub const fn list(name: &'static str, options: &'static [Opt], doc: &'static str) -> Opt {
         Opt::new(name, Kind::List(options), Usual::Nothing, doc).optional()
     }
 
-    /// How many servers there are: what [`Group::servers`](crate::plugin::Group::servers) counts.
+    /// The number of nodes in [`Group::servers`](crate::plugin::Group::servers).
     pub const fn nodes(bounds: RangeInclusive<u64>, usual: u64) -> Opt {
         Opt::integer("nodes", bounds, usual, "How many nodes.")
     }
 
-    /// How long clients wait, in milliseconds, before they turn to another node.
+    /// The timeout in milliseconds after which a client tries another node.
     pub const fn attempt_timeout(usual: u64) -> Opt {
         let doc = "How long its clients wait for a node's answer before they ask another.";
         Opt::millis("attempt_timeout", 1..=60_000, usual, doc)
     }
 
-    /// How many clients work side by side. Every workload has this.
+    /// The number of concurrent clients. Every workload has this option.
     pub const fn concurrency() -> Opt {
         Opt::integer(CONCURRENCY, 1..=1_000, 10, "How many clients work side by side.")
     }
 
-    /// Operations per second in all; as fast as possible unless it is given. A workload without it
-    /// has a pace of its own.
+    /// The total operations per second, unlimited by default. A workload without this option paces itself.
     pub const fn rate() -> Opt {
         let doc = "Operations per second in all; as fast as possible if empty.";
         Opt::number(RATE, 0.01..=1_000_000.0, 1.0, doc).unset()
     }
 
-    /// Operations in all; as many as time allows unless it is given.
+    /// The total number of operations, by default limited only by time.
     pub const fn ops() -> Opt {
         Opt::integer(OPS, 1..=50_000_000, 1, "Operations in all; as many as time allows if empty.").unset()
     }
 
-    /// Unless it is given it depends on others, or on the target: how, in words and as a function.
-    /// All that was given is known by then, and every option that is declared before it.
+    /// Sets a computed default. `value` can read the target's facts, all explicit values and all options declared
+    /// earlier.
     pub const fn or(mut self, words: &'static str, value: fn(&Draft<'_>) -> Value) -> Opt {
         self.usual = Usual::From { words, value };
         self
     }
 
-    /// It may be left empty.
+    /// Allows `null`.
     pub const fn optional(mut self) -> Opt {
         self.optional = true;
         self
     }
 
-    /// It is empty unless it is given.
+    /// Makes `null` the default.
     pub const fn unset(mut self) -> Opt {
         self.usual = Usual::Nothing;
         self.optional()
     }
 
-    /// A hunt draws it from these bounds while it is what it usually is: short ones are as likely as
-    /// long ones. Durations are in milliseconds.
+    /// Lets hunts sample this range while the option has its default value. Small magnitudes are as likely as large
+    /// ones. Durations are in milliseconds.
     pub const fn hunted(mut self, from: u64, to: u64) -> Opt {
         self.hunted = Some((from, to));
         self
     }
 
-    /// How a hunt makes it smaller.
+    /// Sets the shrinking strategy.
     pub const fn shrunk(mut self, how: Shrink) -> Opt {
         self.shrink = how;
         self
     }
 
-    /// Texts that begin like this are refused: the harness uses them itself.
+    /// Rejects strings with these prefixes, which the harness reserves.
     pub const fn reserving(mut self, reserved: &'static [&'static str]) -> Opt {
         if let Kind::Text { wanted, fits, .. } = self.kind {
             self.kind = Kind::Text { wanted, fits, reserved };
@@ -316,7 +315,7 @@ impl Opt {
         self
     }
 
-    /// Whether it can have this value. Whether a bug is the target's is not known here.
+    /// Whether `value` is valid for this option. Bug names are not validated here.
     pub fn takes(&self, value: &Value) -> bool {
         match (&self.kind, value) {
             (_, Value::Nothing) => self.optional,
@@ -330,7 +329,7 @@ impl Opt {
             (Kind::Weights { names, most }, Value::Weights(weights)) => {
                 weights.len() == names.len() && weights.iter().all(|weight| weight <= most)
             }
-            // What is in them was looked at when they were made.
+            // The contents were validated on construction.
             (Kind::Words, Value::Words(_))
             | (Kind::Pairs, Value::Pairs(_))
             | (Kind::Folder | Kind::File, Value::Text(_))
@@ -341,13 +340,13 @@ impl Opt {
         }
     }
 
-    /// The beginning of this text that is the harness's own, if it has one.
+    /// The reserved prefix that `text` starts with, if any.
     pub fn reserved(&self, text: &str) -> Option<&'static str> {
         let Kind::Text { reserved, .. } = self.kind else { return None };
         reserved.iter().copied().find(|reserved| text.starts_with(reserved))
     }
 
-    /// What it is unless it is given, if that doesn't depend on anything.
+    /// The default, unless it is computed.
     pub fn fixed(&self) -> Option<Value> {
         match (self.usual, self.kind) {
             (Usual::Integer(number), _) => Some(Value::Integer(number)),

@@ -1,4 +1,4 @@
-//! The values of a plug's options.
+//! The values of a plugin's options.
 
 use std::fmt;
 use std::fs::File;
@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 
 use crate::plugin::{Facts, Kind, Opt, Problem};
 
-/// What an option is.
+/// The value of an option.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// A whole number.
@@ -23,21 +23,21 @@ pub enum Value {
     Flag(bool),
     /// A choice or a bug.
     Name(&'static str),
-    /// A text.
+    /// A string.
     Text(SmolStr),
     /// Weights, in the order of their names.
     Weights(Vec<u64>),
-    /// A list of texts.
+    /// A list of strings.
     Words(Vec<SmolStr>),
-    /// Names with a text each, in the order in which they were given.
+    /// Named strings, in input order.
     Pairs(Vec<(SmolStr, SmolStr)>),
-    /// Options of their own.
+    /// Nested options.
     Group(Opts),
-    /// Names with options of their own each, in the order in which they were given.
+    /// Named groups of nested options, in input order.
     Groups(Vec<(SmolStr, Opts)>),
-    /// Options of their own, in an order.
+    /// A list of groups of nested options.
     List(Vec<Opts>),
-    /// It was left empty.
+    /// No value (`null`).
     Nothing,
 }
 
@@ -71,7 +71,7 @@ impl From<&'static str> for Value {
     }
 }
 
-/// Options of which some are known. Defaults are computed from it.
+/// A partial set of option values, from which defaults are computed.
 #[derive(Clone, Debug)]
 pub struct Draft<'a> {
     options: &'static [Opt],
@@ -80,23 +80,23 @@ pub struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// None is known. A workload's defaults may depend on the target's facts; without them it serves
-    /// everything.
+    /// Creates an empty draft. A workload's defaults may depend on `facts`; without them, all functions count as
+    /// supported.
     pub fn new(options: &'static [Opt], facts: Option<&'a Facts>) -> Draft<'a> {
         Draft { options, values: vec![None; options.len()], facts }
     }
 
-    /// This one is given.
+    /// Sets an explicit value.
     pub fn set(&mut self, name: &str, value: Value) {
         self.values[place(self.options, name)] = Some(value);
     }
 
-    /// What an option is, if it is known by now.
+    /// The value of an option, if already known.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.values[place(self.options, name)].as_ref()
     }
 
-    /// The same of a whole number.
+    /// The value of an integer option, if already known.
     pub fn integer(&self, name: &str) -> Option<u64> {
         match self.get(name) {
             Some(Value::Integer(number)) => Some(*number),
@@ -104,7 +104,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same of a duration.
+    /// The value of a duration option, if already known.
     pub fn duration(&self, name: &str) -> Option<Duration> {
         match self.get(name) {
             Some(Value::Duration(time)) => Some(*time),
@@ -112,7 +112,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same of a choice.
+    /// The value of a choice option, if already known.
     pub fn choice(&self, name: &str) -> Option<&'static str> {
         match self.get(name) {
             Some(Value::Name(name)) => Some(name),
@@ -125,7 +125,7 @@ impl<'a> Draft<'a> {
         self.facts.is_none_or(|facts| facts.serves(function))
     }
 
-    /// The isolation level that the target's transactions keep, if it says so.
+    /// The isolation level that the target guarantees, if any.
     pub fn isolation(&self) -> Option<&'static str> {
         self.facts.map(|facts| facts.isolation).filter(|level| !level.is_empty())
     }
@@ -141,10 +141,9 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The values of a plug's options, each within its bounds.
+/// The validated values of a plugin's options.
 ///
-/// Asking for an option that isn't declared, or for another type than it has, is a mistake of the
-/// plug, and panics.
+/// Accessors panic on an undeclared option or a wrong type, since either is a bug in the plugin.
 #[derive(Clone)]
 pub struct Opts {
     options: &'static [Opt],
@@ -157,13 +156,13 @@ fn place(options: &[Opt], name: &str) -> usize {
 }
 
 impl Opts {
-    /// Every default, but for these, which must be within their bounds.
+    /// The defaults, overridden by `given`, which must be within bounds.
     pub fn with(options: &'static [Opt], given: &[(&str, Value)]) -> Opts {
         let mut draft = Draft::new(options, None);
         for (name, value) in given {
             let option = &options[place(options, name)];
             let value = match value {
-                // Texts and names are written alike.
+                // String literals convert to `Name`, even for string options.
                 Value::Name(text) if matches!(option.kind, Kind::Text { .. } | Kind::Folder) => {
                     Value::Text((*text).into())
                 }
@@ -180,7 +179,7 @@ impl Opts {
         Opts::with(options, &[])
     }
 
-    /// Each option with what it is, in the order of their declaration.
+    /// Iterates over options and their values, in declaration order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static Opt, &Value)> {
         self.options.iter().zip(&self.values)
     }
@@ -190,15 +189,15 @@ impl Opts {
         self.options.iter().any(|option| option.name == name)
     }
 
-    /// What an option is, whatever its type.
+    /// The untyped value of an option.
     pub fn get(&self, name: &str) -> &Value {
         &self.values[place(self.options, name)]
     }
 
-    /// Changes what an option is.
+    /// Sets the value of an option.
     ///
     /// # Errors
-    /// If that is out of its bounds.
+    /// If the value is out of bounds.
     pub fn set(&mut self, name: &'static str, value: Value) -> Result<(), Problem> {
         let at = place(self.options, name);
         if !self.options[at].takes(&value) {
@@ -269,7 +268,7 @@ impl Opts {
         }
     }
 
-    /// A text.
+    /// A string.
     pub fn text(&self, name: &str) -> &SmolStr {
         match self.get(name) {
             Value::Text(text) => text,
@@ -285,7 +284,7 @@ impl Opts {
         }
     }
 
-    /// A text, unless it was left empty.
+    /// An optional string.
     pub fn maybe_text(&self, name: &str) -> Option<&SmolStr> {
         match self.get(name) {
             Value::Text(text) => Some(text),
@@ -294,7 +293,7 @@ impl Opts {
         }
     }
 
-    /// A list of texts; an empty one if it was left empty.
+    /// A list of strings. Empty if unset.
     pub fn words(&self, name: &str) -> &[SmolStr] {
         match self.get(name) {
             Value::Words(words) => words,
@@ -303,7 +302,7 @@ impl Opts {
         }
     }
 
-    /// Names with a text each; none if they were left out.
+    /// Named strings. Empty if unset.
     pub fn pairs(&self, name: &str) -> &[(SmolStr, SmolStr)] {
         match self.get(name) {
             Value::Pairs(pairs) => pairs,
@@ -312,7 +311,7 @@ impl Opts {
         }
     }
 
-    /// Options of their own, unless they were left out.
+    /// An optional group of nested options.
     pub fn group(&self, name: &str) -> Option<&Opts> {
         match self.get(name) {
             Value::Group(options) => Some(options),
@@ -321,7 +320,7 @@ impl Opts {
         }
     }
 
-    /// Names with options of their own each; none if they were left out.
+    /// Named groups of nested options. Empty if unset.
     pub fn groups(&self, name: &str) -> &[(SmolStr, Opts)] {
         match self.get(name) {
             Value::Groups(groups) => groups,
@@ -330,7 +329,7 @@ impl Opts {
         }
     }
 
-    /// Options of their own, in an order; none if they were left out.
+    /// A list of groups of nested options. Empty if unset.
     pub fn list(&self, name: &str) -> &[Opts] {
         match self.get(name) {
             Value::List(list) => list,
@@ -339,10 +338,10 @@ impl Opts {
         }
     }
 
-    /// Makes every directory absolute, and reads every file; one that isn't absolute is meant from `base`.
+    /// Makes directories absolute and inlines files. Relative paths start at `base`.
     ///
     /// # Errors
-    /// If a file can't be read, or is no text.
+    /// If a file is unreadable or not UTF-8.
     pub fn settle(&mut self, base: &Path) -> Result<(), Problem> {
         for (option, value) in self.options.iter().zip(&mut self.values) {
             match (&option.kind, &mut *value) {
@@ -379,10 +378,10 @@ impl fmt::Debug for Opts {
     }
 }
 
-/// The text of a file. It has several lines, or it would be taken for a path.
+/// Reads a file and appends a newline, so that the contents are not mistaken for a path.
 fn read(path: &Path) -> io::Result<String> {
     const LONGEST: u64 = 1 << 20;
-    // A pipe or a terminal would wait for somebody.
+    // Reading a pipe or a terminal could block.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is no file"));
     }

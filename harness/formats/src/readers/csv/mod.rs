@@ -15,7 +15,7 @@ use crate::pairing::Pairing;
 use crate::record::{self, Columns, Field, Record};
 use crate::timestamp::Stamp;
 
-/// What may stand between columns.
+/// The supported column separators.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
 /// The separator of a heading: a line that names the function and the times of operations.
@@ -129,7 +129,7 @@ fn is_empty_row(line: &str) -> bool {
     line.chars().all(|c| c.is_whitespace() || c == '"' || SEPARATORS.contains(&c))
 }
 
-/// How many lines, such as a title, may stand above the heading.
+/// The maximum number of lines, such as a title, above the heading.
 const MAX_TITLE_LINES: usize = 16;
 
 /// The number of lines above the heading. Zero without a heading, or if a line above it has as many cells.
@@ -187,7 +187,7 @@ fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<
     if cells.len() > meanings.len() {
         return Err(Fault::new(cells[meanings.len()].1, "there are more columns than in the first line"));
     }
-    // What was cut off is not known to have been empty.
+    // Missing cells may be truncated, so they cannot be assumed empty.
     if cells.len() < meanings.len() {
         let (here, there) = (cells.len(), meanings.len());
         return Err(Fault::new(at, format!("there are {here} columns, and {there} in the first line")));
