@@ -1,4 +1,4 @@
-//! A judged history of somebody's: what was read, by what it was judged, and what came out.
+//! The report of a checked history file: its input, models and results.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,17 +11,17 @@ use duress_core::history::{Failed, Format, Imported, NilRead, Operation};
 use crate::terminal::{self, Options};
 use crate::timeline::{self, Timeline};
 
-/// How many lines of an explanation are shown unless all are wanted.
+/// The number of leading lines shown of an abbreviated explanation.
 const LINES: usize = 16;
-/// And how many of its end, where the operation stands that no order explains.
+/// The number of trailing lines shown, which contain the operation that no order explains.
 const LAST_LINES: usize = 8;
 
-/// A history and its judgement.
+/// A history and the results of checking it.
 #[derive(Debug)]
 pub struct Checked<'a> {
-    /// Where it was read from.
+    /// The name of the input.
     pub name: &'a str,
-    /// How long that is, in bytes, where it is known.
+    /// The size of the input in bytes, if known.
     pub bytes: Option<u64>,
     /// The whole history; `None` if the time budget ended while it was being read.
     pub whole: Option<&'a Compact>,
@@ -29,44 +29,44 @@ pub struct Checked<'a> {
     pub history: &'a Imported,
     /// The index in `history` of each cited operation, where it differs from that in `whole`.
     pub places: &'a BTreeMap<usize, usize>,
-    /// How long reading took.
+    /// The time spent reading.
     pub read: Duration,
-    /// What it was judged against, as long as the reports.
+    /// The model behind each report.
     pub judgements: &'a [Judgement],
-    /// What it might have cost.
+    /// The limits that applied.
     pub budget: Budget,
     /// The reports.
     pub results: &'a Results,
 }
 
-/// One model, and why and how fast it was tried.
+/// The choice and the cost of one model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
     /// The model.
     pub model: String,
-    /// Why this one, if nobody asked for it.
+    /// The reason for choosing the model, if it was inferred.
     pub guess: Option<String>,
-    /// How long it took.
+    /// The time spent checking.
     pub took: Duration,
 }
 
-/// How many operations ended in which way, and how many processes and keys there are.
+/// Counts of operations by outcome, and of processes and keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Counts {
     /// All operations.
     pub operations: usize,
-    /// Those that happened.
+    /// Successful operations.
     pub ok: usize,
-    /// Those that did not.
+    /// Failed operations.
     pub failed: usize,
-    /// Those of which nobody knows.
+    /// Indeterminate operations.
     pub indeterminate: usize,
     /// Processes.
     pub processes: usize,
     /// Keys; 0 in a history without them.
     pub keys: usize,
-    /// Entries of the nemesis, which nobody judges; 0 in a run of ours, whose faults are judged.
+    /// Unchecked nemesis entries. Zero for a native run, whose faults are checked.
     pub others: usize,
 }
 
@@ -106,7 +106,7 @@ impl Checked<'_> {
         results
     }
 
-    /// The judgement for a terminal or a pipe. `explain`: with the whole story and a timeline.
+    /// Renders the report as text. `explain` adds the full counterexample and a timeline.
     pub fn text(&self, explain: bool, options: Options) -> String {
         let mut text = String::new();
         for (what, words) in self.facts() {
@@ -152,12 +152,12 @@ impl Checked<'_> {
         text
     }
 
-    /// The operations that show what a report says.
+    /// The timeline of a report's counterexample.
     pub fn timeline(&self, report: &duress_checker_api::Report) -> Timeline {
         Timeline::new(&self.history.operations, self.history.conventions, &self.core(report))
     }
 
-    /// Where the operations of a report's core stand.
+    /// The indices of a report's core operations in `history`.
     fn core(&self, report: &duress_checker_api::Report) -> Vec<usize> {
         report.core.iter().map(|at| self.place(*at)).collect()
     }
@@ -166,12 +166,12 @@ impl Checked<'_> {
         self.places.get(&number).copied().unwrap_or(number)
     }
 
-    /// The operation that a report means by a number.
+    /// The operation that a report cites by `number`.
     fn operation(&self, number: usize) -> Option<&Operation> {
         self.history.operations.get(self.place(number))
     }
 
-    /// What the processes of a report's operations are called in the history, where they have names.
+    /// One line for each named process in a report's counterexample.
     fn names(&self, report: &duress_checker_api::Report) -> Vec<String> {
         let mut processes: Vec<_> =
             self.core(report).into_iter().filter_map(|at| self.history.operations.get(at)).collect();
@@ -199,7 +199,7 @@ impl Checked<'_> {
         format!("{word}: {}", reasons.join(" "))
     }
 
-    /// What was read and how it was judged: a word, and a sentence.
+    /// Labelled lines that describe the input and how it was checked.
     pub fn facts(&self) -> Vec<(&'static str, String)> {
         let budget = ("budget", format!("{:?} and {}", self.budget.time, size(self.budget.memory_bytes as f64)));
         if self.whole.is_none() {
@@ -266,7 +266,7 @@ impl Checked<'_> {
     }
 }
 
-/// A number of things in words: `1 key`, `2 keys`.
+/// Formats a count with its noun: `1 key`, `2 keys`.
 fn count(n: usize, what: &str) -> String {
     match (n, what.ends_with('s')) {
         (1, _) => format!("1 {what}"),
@@ -287,7 +287,7 @@ fn metric(value: f64) -> String {
     .to_string()
 }
 
-/// Bytes in words.
+/// Formats a size in bytes.
 fn size(bytes: f64) -> String {
     match bytes {
         b if b >= (1u64 << 30) as f64 => format!("{:.1} GiB", b / (1u64 << 30) as f64),

@@ -1,6 +1,6 @@
-//! A space–time diagram: a line for each node, time downwards, an arrow for each message.
+//! A space–time diagram with a vertical line for each node and an arrow for each message.
 //!
-//! Lines are as long as it takes to read them, not to scale: what is far apart in time stands closer together.
+//! The time axis is not to scale: it leaves room for labels and compresses long gaps.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,28 +9,28 @@ use maud::{Markup, html};
 
 use crate::markup::{finish, px};
 
-/// No diagram has more messages and points: beyond that nobody sees anything.
+/// The maximum number of messages and events in a readable diagram.
 const MOST: usize = 260;
 
-/// Measures, in pixels.
+/// Dimensions in pixels.
 const NOTES: f64 = 380.0;
 const COLUMN: f64 = 190.0;
 const TEXT: f64 = 14.0;
 const TOP: f64 = 44.0;
 
-/// For a diagram in a file of its own; a page has these styles itself.
+/// Styles for a standalone SVG file. HTML reports already include them.
 const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1a1a1a}.node{font-weight:600}.rail{stroke:#999}\
 .message{stroke:#0b6e99;fill:none}.lost{stroke:#c2410c;stroke-dasharray:5 4}.point{fill:#1a1a1a}.label{fill:#0b6e99}\
 .label,.what{paint-order:stroke;stroke:#fff;stroke-width:3px}.note{fill:#444}.fault{fill:#c2410c;font-weight:600}";
 
-/// What happened between nodes.
+/// The messages and events of a set of nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Diagram {
     nodes: Vec<Host>,
     arrows: Vec<Arrow>,
     points: Vec<(Time, usize, String)>,
     notes: Vec<(Time, String)>,
-    /// Messages on their way: by sender, receiver and text, where they are among the arrows.
+    /// The arrow indices of in-flight messages, by sender, receiver and text.
     travelling: BTreeMap<(usize, usize, String), VecDeque<usize>>,
 }
 
@@ -45,7 +45,7 @@ struct Arrow {
 }
 
 impl Diagram {
-    /// One with these nodes, from left to right.
+    /// Creates a diagram with these nodes, from left to right.
     pub fn new(nodes: Vec<Host>) -> Diagram {
         Diagram { nodes, ..Diagram::default() }
     }
@@ -54,38 +54,38 @@ impl Diagram {
         self.nodes.iter().position(|node| node == host)
     }
 
-    /// A message is sent.
+    /// Records that a message was sent.
     pub fn sent(&mut self, at: Time, from: &Host, to: &Host, text: &str) {
         let (Some(from), Some(to)) = (self.column(from), self.column(to)) else { return };
         self.travelling.entry((from, to, text.to_owned())).or_default().push_back(self.arrows.len());
         self.arrows.push(Arrow { from, to, sent: at, received: None, text: text.to_owned() });
     }
 
-    /// A message arrives: the first of those with this text that are on their way.
+    /// Records the delivery of the oldest in-flight message with this text.
     pub fn received(&mut self, at: Time, from: &Host, to: &Host, text: &str) {
         let (Some(from), Some(to)) = (self.column(from), self.column(to)) else { return };
         let first = self.travelling.get_mut(&(from, to, text.to_owned())).and_then(VecDeque::pop_front);
         match first {
             Some(arrow) => self.arrows[arrow].received = Some(at),
-            // A repeated one.
+            // A duplicate delivery.
             None => self.arrows.push(Arrow { from, to, sent: at, received: Some(at), text: format!("{text} (again)") }),
         }
     }
 
-    /// Something happens at a node.
+    /// Records a local event at a node.
     pub fn point(&mut self, at: Time, node: &Host, text: &str) {
         if let Some(node) = self.column(node) {
             self.points.push((at, node, text.to_owned()));
         }
     }
 
-    /// Something of the history: an operation, a fault.
+    /// Records a history event, such as an operation or a fault.
     pub fn note(&mut self, at: Time, text: &str) {
         self.notes.push((at, text.to_owned()));
     }
 
-    /// The diagram of what happened in this time; of too much, its end. Empty if nothing did. `alone`: for a
-    /// file of its own.
+    /// Renders a time range, keeping the last events if there are too many. Empty if there are none. `standalone`
+    /// embeds the styles.
     pub fn svg(&self, from: Time, to: Time, alone: bool) -> String {
         let within = |at: Time| at >= from && at <= to;
         let mut times: Vec<Time> = self.arrows.iter().map(|arrow| arrow.sent).filter(|at| within(*at)).collect();
@@ -169,12 +169,12 @@ fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
     let half_way = (from + node_x(arrow.to)) / 2.0;
     let (to, y2, class, end) = match arrow.received {
         Some(at) if at <= scale.last => (node_x(arrow.to), scale.at(at), "message", Some("url(#head)")),
-        // Still on its way.
+        // The message is still in flight.
         Some(_) => (half_way, y1 + 8.0, "message", None),
         None => (half_way, y1 + 8.0, "message lost", None),
     };
     let took = arrow.received.map_or("is not seen to arrive".into(), |at| format!("arrives {at:.6}"));
-    // Where all messages are of one type, a field `say` has what tells them apart.
+    // If all messages share one type, its `say` field distinguishes them.
     let what = arrow.text.split_once("say: ").map_or(&*arrow.text, |(_, what)| what);
     let label = short(what.split(['{', '(', ',', ' ']).next().unwrap_or_default(), 22);
     let cross = if arrow.received.is_none() { " ✗" } else { "" };
@@ -193,7 +193,7 @@ fn short(text: &str, most: usize) -> String {
     if text.chars().count() <= most { text.to_owned() } else { text.chars().take(most - 1).chain(['…']).collect() }
 }
 
-/// Where each moment stands: in order, with room for the words.
+/// Maps times to vertical positions, leaving room for labels.
 struct Scale {
     places: BTreeMap<Time, f64>,
     end: f64,
@@ -202,7 +202,7 @@ struct Scale {
 
 impl Scale {
     fn of(arrows: &[&Arrow], points: &[&(Time, usize, String)], notes: &[&(Time, String)], last: Time) -> Scale {
-        // How much room the words of each moment need.
+        // The label height needed at each time.
         let mut moments: BTreeMap<Time, f64> = BTreeMap::new();
         for arrow in arrows {
             *moments.entry(arrow.sent).or_default() += TEXT * 0.8;
@@ -214,7 +214,7 @@ impl Scale {
         notes.iter().for_each(|note| *moments.entry(note.0).or_default() += TEXT);
         let (mut places, mut y, mut before) = (BTreeMap::new(), TOP, None::<Time>);
         for (at, room) in moments {
-            // Ten milliseconds are worth a line, up to three.
+            // One line per 10 ms, up to three lines.
             let gap = before.map_or(0.0, |before| (at.0 - before.0) as f64 / 1e7 * TEXT);
             y += gap.clamp(3.0, 3.0 * TEXT);
             places.insert(at, y);

@@ -1,9 +1,8 @@
-//! What a person reads of a stored run.
+//! Renders the results of runs and checks, independently of the backend.
 //!
-//! A report is made of a run's results alone; it knows nothing of where and how the run took place.
-//! [`terminal`] is a run as text. [`checked`] is a judged history of somebody's, as text and for
-//! programs, [`html`] either as a page, with the [`timeline`] of what went wrong, a [`diagram`] of messages and
-//! the merged [`logs`]. [`ci`] is for other programs.
+//! [`terminal`] renders a run as text, and [`checked`] renders a checked history file as text or JSON. [`html`] renders
+//! either, with a [`timeline`] of the violation, a message [`diagram`] and the merged [`logs`]. [`ci`] produces reports
+//! for CI systems.
 
 pub mod checked;
 pub mod ci;

@@ -1,26 +1,25 @@
-//! The logs of several nodes as one, by their times.
+//! Merges node logs by timestamp.
 
 use duress_core::history::Time;
 
-/// So many lines are shown.
+/// The maximum number of lines shown.
 const MOST: usize = 400;
-/// A line is cut after so many characters.
+/// The maximum line length in characters.
 const LONGEST: usize = 300;
 
 /// A line of a node's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// When it was written, since the run began; `None` where nothing tells.
+    /// The time since the start of the run, if known.
     pub at: Option<Time>,
-    /// Who wrote it.
+    /// The node that logged the line.
     pub node: String,
-    /// What it says, without its time.
+    /// The text without its timestamp.
     pub text: String,
 }
 
-/// What nodes logged from one moment of a run to another, in the order of their clocks. `logs` are names with
-/// texts; `began_ms` is when the run began, in milliseconds since the Unix epoch. Lines that begin with no time
-/// belong to the one before them.
+/// Merges the lines logged between `from` and `to`, ordered by the nodes' clocks. `logs` holds `(node, text)` pairs,
+/// and `began_ms` is the start of the run in Unix milliseconds. A line without a timestamp inherits the previous one.
 pub fn merged<'a>(
     logs: impl IntoIterator<Item = (&'a str, &'a str)>,
     began_ms: u64,
@@ -40,7 +39,7 @@ pub fn merged<'a>(
         }
     }
     lines.sort_by_key(|line| line.at);
-    // The end is where it goes wrong.
+    // Keep the last lines, which are closest to the violation.
     lines.drain(..lines.len().saturating_sub(MOST));
     lines
 }
@@ -51,7 +50,7 @@ fn split(line: &str) -> (Option<u64>, &str) {
     let plain = line.trim_start_matches('[');
     let length = plain.find(|c: char| !c.is_ascii_digit() && !"-:.,T ".contains(c)).unwrap_or(plain.len());
     let stamp = plain[..length].trim_end_matches([' ', ',', '.', ':', '-']).replace(',', ".");
-    // A number after the time is none of it.
+    // Exclude a number that follows the timestamp.
     let stamp: String = stamp.split(' ').take(if stamp.contains('T') { 1 } else { 2 }).collect::<Vec<_>>().join(" ");
     let time = humantime::parse_rfc3339_weak(&stamp).ok();
     let nanos =

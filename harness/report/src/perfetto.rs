@@ -6,7 +6,7 @@ use duress_checker_api::Run;
 use duress_core::history::{Host, Time};
 use serde_json::json;
 
-/// Tracks of processes, nodes and faults stand in groups of their own.
+/// Trace process IDs, which group the tracks of clients and of faults.
 const CLIENTS: u32 = 1;
 const FAULTS: u32 = 2;
 

@@ -8,18 +8,18 @@ use tabled::builder::Builder;
 use tabled::settings::peaker::Priority;
 use tabled::settings::{Style, Width};
 
-/// How the text is to look. By default it is plain, and as wide as it comes: what a pipe wants.
+/// Text formatting options. The default, without colour or wrapping, suits a pipe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Use colours: only where somebody looks at a terminal.
+    /// Whether to use colours. Only for terminals.
     pub colour: bool,
-    /// How many columns there are; `None` where lines may be of any length.
+    /// The width in columns. `None` disables wrapping.
     pub width: Option<usize>,
 }
 
 impl Options {
-    /// What this process' standard output wants. Colours are left out where `NO_COLOR` is set
-    /// (<https://no-color.org>) or the terminal is a dumb one.
+    /// The options for standard output. Colours are disabled by `NO_COLOR` (<https://no-color.org>) and on dumb
+    /// terminals.
     pub fn of_stdout() -> Options {
         let stdout = std::io::stdout();
         if !stdout.is_terminal() {
@@ -32,11 +32,10 @@ impl Options {
     }
 }
 
-/// No text is folded to fewer columns than these.
+/// The minimum wrapping width in columns.
 const NARROWEST: usize = 40;
 
-/// Folds lines that are too long for the width, between words. What goes on in the next line is indented
-/// to the column that it belongs to. Tables, drawings and commands to be copied are left as they are.
+/// Wraps long lines at word boundaries, with a hanging indent. Tables, drawings and commands are not wrapped.
 pub fn fold(text: &str, options: Options) -> String {
     let Some(width) = options.width else { return text.to_owned() };
     let mut folded = String::with_capacity(text.len() + text.len() / 16);
@@ -58,19 +57,18 @@ pub fn fold(text: &str, options: Options) -> String {
     folded
 }
 
-/// Whether a line is no prose: a drawing, or a command.
+/// Whether a line is a drawing or a command.
 fn stays_whole(line: &str) -> bool {
     line.contains(['│', '─', '├']) || line.contains("|-") || line.contains("  duress ") || line.contains(": duress ")
 }
 
-/// Where the text of a line's last column begins, if that is in its first half; otherwise a little further
-/// in than the line itself.
+/// The hanging indent: the start of the last column in the first half of the width, or else the line's indent plus two.
 fn hanging(line: &str, width: usize) -> usize {
     let (mut column, mut gap) = (0, 0);
     let (mut first, mut last) = (None, 0);
     let mut escape = false;
     for c in line.chars() {
-        // A colour takes no room: ESC [ … m.
+        // Colour codes (ESC [ … m) have no width.
         escape |= c == '\x1b';
         if escape {
             escape = c != 'm';
@@ -90,11 +88,10 @@ fn hanging(line: &str, width: usize) -> usize {
     if last > 0 { last } else { first.unwrap_or(0) + 2 }
 }
 
-/// A line of facts about the run: what, and how much.
+/// A label and a value that describe the run.
 pub type Fact = (String, String);
 
-/// The whole summary: tables, checkers, the story behind whatever is not valid, the verdict in
-/// words. `caveat` is why a valid verdict means less than it seems.
+/// Renders the tables, checker results, explanations and verdict. `caveat` qualifies a valid verdict.
 pub fn summary(results: &Results, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
     let mut text = String::new();
     for table in results.reports.iter().flat_map(|report| &report.tables) {
@@ -172,7 +169,7 @@ fn push_explanation(text: &mut String, report: &Report, options: Options) {
     }
 }
 
-/// The verdict in one line: what it is, and whose summary says why.
+/// The verdict in one line, with the summaries of the checkers that determined it.
 pub fn verdict(results: &Results, options: Options) -> String {
     let reasons: Vec<_> =
         results.reports.iter().filter(|report| report.verdict == results.verdict).map(|r| r.summary.as_str()).collect();
@@ -191,7 +188,7 @@ pub fn verdict(results: &Results, options: Options) -> String {
     paint(results.verdict, &words, options)
 }
 
-/// Whether nothing was done to the target.
+/// Whether no fault was injected.
 fn unharmed(results: &Results) -> bool {
     results.reports.iter().any(|report| report.figures.get("faults") == Some(&0.0))
 }

@@ -3,32 +3,31 @@
 use duress_checker_api::{DeadEnd, Report};
 use duress_core::history::{Conventions, Known, Operation, Outcome, Value};
 
-/// No timeline has more operations: beyond that nobody sees anything.
+/// The maximum number of operations in a readable timeline.
 const MAX_ROWS: usize = 200;
 
-/// How wide the chart of a timeline may be, in characters.
+/// The maximum chart width in characters.
 const MAX_CHART: usize = 60;
 
-/// How long the words of an operation may be, in characters.
+/// The maximum length of an operation's label, in characters.
 const MAX_WORDS: usize = 60;
 
 /// One operation of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Who asked.
+    /// The invoking process.
     pub process: u64,
-    /// Of which key, in words; empty in histories without keys.
+    /// The rendered key. Empty in histories without keys.
     pub key: String,
-    /// What was asked and answered, in words.
+    /// The rendered request and result.
     pub words: String,
-    /// The lines of the input on which it begins and ends; the end is `None` if nobody knows it.
+    /// The input lines of the invocation and, unless indeterminate, the completion.
     pub lines: (usize, Option<usize>),
-    /// The columns at which it begins and ends. The moments at which something begins or ends are
-    /// numbered; how far they are apart in time is not shown.
+    /// The start and end columns. Columns rank invocations and completions, and are not to scale.
     pub columns: (usize, Option<usize>),
-    /// The times at which it begins and ends, in ns, where the history tells.
+    /// The start and end times in ns, if recorded.
     pub times_ns: (Option<i64>, Option<i64>),
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
@@ -37,9 +36,9 @@ pub struct Row {
 pub struct Timeline {
     /// The operations, in the order of their invocations.
     pub rows: Vec<Row>,
-    /// How many moments there are.
+    /// The number of columns.
     pub columns: usize,
-    /// How many operations had no room.
+    /// The number of omitted operations.
     pub left_out: usize,
 }
 
@@ -108,8 +107,8 @@ impl Timeline {
     }
 }
 
-/// The orders that were tried of operations that have none: each, and what is impossible after it. `named` is the operation
-/// that a report means by a number.
+/// Describes each attempted order and the operation that cannot follow it. `lookup` resolves the report's operation
+/// indices.
 pub fn orders<'o>(
     named: impl Fn(usize) -> Option<&'o Operation>,
     conventions: Conventions,

@@ -1,23 +1,23 @@
-//! Fressian, the binary notation of Clojure's values, as far as Jepsen's store has it.
-//! <https://github.com/Datomic/fressian/wiki> defines it.
+//! A decoder for the subset of Fressian, Clojure's binary format, that Jepsen's store uses. See
+//! <https://github.com/Datomic/fressian/wiki>.
 
 use duress_core::history::Value;
 use duress_core::history::syntax::MAX_DEPTH;
 use smol_str::SmolStr;
 
-/// A reader of values that follow each other and share what they cache.
+/// A decoder for a sequence of values with shared caches.
 pub(super) struct Fressian<'b> {
     bytes: &'b [u8],
-    /// Values that may come again by their number, each with its length as text.
+    /// The value cache, with each value's length as text.
     values: Vec<(Value, usize)>,
-    /// How much text may still come of values that come again.
+    /// The remaining budget for expanding cache references, in bytes of text.
     left: usize,
-    /// Kinds of structs: their tag and how many parts they have.
+    /// The struct cache: tags and field counts.
     structs: Vec<(SmolStr, usize)>,
     depth: usize,
 }
 
-/// Values that come again may make the text so many times as long as the bytes, and this much longer.
+/// Cache references may expand to this multiple of the input size, plus a fixed allowance.
 const MAX_RATIO: usize = 200;
 const ALWAYS: usize = 64 << 20;
 
@@ -41,7 +41,7 @@ impl<'b> Fressian<'b> {
         Ok(self.take(1)?[0])
     }
 
-    /// A whole number of some more bytes, whose highest part is `high`.
+    /// Reads a packed integer of `length` more bytes, with `high` as its high bits.
     fn packed(&mut self, high: i64, length: usize) -> Result<Value, String> {
         Ok(Value::Int(self.take(length)?.iter().fold(high, |sum, byte| sum << 8 | i64::from(*byte))))
     }
@@ -82,7 +82,7 @@ impl<'b> Fressian<'b> {
             }
             0xcd => {
                 let at = self.values.len();
-                // What is inside may be cached as well, behind it.
+                // Reserve the slot first: nested values are cached after it.
                 self.values.push((Value::Nil, 0));
                 let value = self.value()?;
                 self.values[at] = (value.clone(), value.to_string().len());
@@ -151,7 +151,7 @@ impl<'b> Fressian<'b> {
         Ok(value.clone())
     }
 
-    /// Items up to a number of them, or to the end of the collection.
+    /// Reads `length` items, or up to the end marker.
     fn items(&mut self, length: Option<usize>) -> Result<Value, String> {
         let mut items = Vec::new();
         while length.is_none_or(|length| items.len() < length) {
@@ -164,13 +164,13 @@ impl<'b> Fressian<'b> {
         Ok(Value::Vector(items))
     }
 
-    /// A struct: what Clojure's and Jepsen's handlers make of its parts.
+    /// Decodes a struct as Clojure's and Jepsen's handlers do.
     fn parts(&mut self, at: usize) -> Result<Value, String> {
         let (tag, length) = self.structs.get(at).cloned().ok_or("a struct of a kind that was not there")?;
         let Value::Vector(mut parts) = self.items(Some(length))? else { return Ok(Value::Nil) };
         let last = parts.pop().unwrap_or_default();
         Ok(match (tag.as_str(), last) {
-            // Its class, and its fields.
+            // A record consists of its class and its fields.
             ("record", fields) => fields,
             ("map", items) => map(items)?,
             ("vec" | "atom", inner) => inner,
@@ -185,7 +185,7 @@ impl<'b> Fressian<'b> {
         })
     }
 
-    /// A text, perhaps in several chunks. Java's strings are UTF-16, each half written by itself.
+    /// Reads a possibly chunked string. UTF-16 surrogates are encoded separately, as in Java.
     fn text(&mut self, mut code: u8) -> Result<SmolStr, String> {
         let mut units: Vec<u16> = Vec::new();
         loop {
@@ -199,7 +199,7 @@ impl<'b> Fressian<'b> {
                     _ => (first & 0x0f) << 12 | next()? << 6 | next()?,
                 });
             }
-            // Only chunks go on.
+            // Only the chunk code has a continuation.
             if code != 0xe2 {
                 return String::from_utf16(&units).map(SmolStr::from).map_err(|_| "a text is none".to_string());
             }
@@ -210,7 +210,7 @@ impl<'b> Fressian<'b> {
         }
     }
 
-    /// Passes over bytes; how many there were.
+    /// Skips a byte array and returns its length.
     fn skip_bytes(&mut self, mut code: u8) -> Result<usize, String> {
         let mut sum = 0;
         loop {

@@ -1,9 +1,7 @@
-//! Jepsen's own binary store, `test.jepsen`, as the EDN text of its history: an operation a line. What a
-//! run had written when it was cut short is there too.
+//! Transcodes Jepsen's binary store, `test.jepsen`, to EDN with one operation per line. Interrupted runs are supported.
 //!
-//! The file is a series of blocks; the last index says where each is and which is the test, whose
-//! `:history` names the block of the operations, or of a list of such blocks. `jepsen.store.format`
-//! defines it.
+//! The file is a sequence of blocks. The last index locates them and identifies the test, whose `:history` refers to a
+//! block of operations or a list of such blocks. See `jepsen.store.format`.
 
 use std::fmt::Write as _;
 use std::io::{self, Read};
@@ -12,14 +10,14 @@ use duress_core::history::Value;
 
 use super::fressian::Fressian;
 
-/// What such a file begins with, and how long its header is with version and index.
+/// The magic bytes. The header continues with the version and the index offset.
 const MAGIC: &[u8] = b"JEPSEN";
 const HEADER: usize = 18;
 
 /// Length, checksum and type of a block, with room for more.
 const BLOCK_HEADER: usize = 28;
 
-/// Lists of blocks may refer to others so often.
+/// The maximum nesting depth of block lists.
 const DEEPEST: usize = 8;
 
 /// The history of a store as text. `limit`: the longest file taken, in bytes.
@@ -109,7 +107,7 @@ impl<'b> Store<'b> {
         Ok(text)
     }
 
-    /// Writes down the operations of a block.
+    /// Appends the operations of a block to `text`.
     fn operations(&self, id: u32, depth: usize, text: &mut String) -> Result<(), String> {
         if depth > DEEPEST {
             return Err("lists of blocks refer to each other".into());

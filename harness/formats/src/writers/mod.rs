@@ -1,4 +1,4 @@
-//! Histories written in any format, and what each can't say.
+//! Writes histories and reports the information that each format loses.
 
 mod json;
 mod porcupine;
@@ -16,16 +16,16 @@ use self::json::Json;
 use crate::conventions::Stated;
 use crate::json_keys;
 
-/// Something that a format can't say.
+/// Information that a format cannot represent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// What, in the plural: "times".
+    /// A plural description, such as "times".
     pub what: String,
-    /// How many.
+    /// The number of occurrences.
     pub count: usize,
     /// The line of the first of them in the history that was read.
     pub line: usize,
-    /// Whether a verdict on what is written may differ from one on what was read.
+    /// Whether the loss can change a verdict.
     pub grave: bool,
 }
 
@@ -49,15 +49,15 @@ impl Losses {
     }
 }
 
-/// What writing a history in a format would lose. O(n).
+/// The losses of writing a history in `format`. O(n).
 pub fn losses(history: &Imported, format: Format) -> Vec<Loss> {
     let mut losses = Losses::default();
-    // Writing to nowhere can't fail.
+    // Writing to a sink cannot fail.
     let _ = write_counting(history, format, &mut io::sink(), &mut losses);
     losses.0
 }
 
-/// Writes a history; what the format can't say is left out, and told. O(n log n).
+/// Writes a history and returns the information that was lost. O(n log n).
 pub fn write(history: &Imported, format: Format, to: &mut dyn Write) -> io::Result<Vec<Loss>> {
     let mut losses = Losses::default();
     let mut to = io::BufWriter::with_capacity(1 << 16, to);
@@ -85,7 +85,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
     let history = &*ended;
     let stated = Stated::needed(history, format);
     if format != Format::JsonLines {
-        // Other tools don't read what we state, so that the loss is still listed.
+        // Other tools ignore Duress's directives, so the loss is still listed.
         let implied = Conventions::for_operations(format, &history.operations);
         conventions(history, implied, stated.conventions(implied) != history.conventions, losses);
     }
@@ -120,7 +120,7 @@ fn write_counting(history: &Imported, format: Format, to: &mut dyn Write, losses
     }
 }
 
-/// Operations that mean less by the written format's conventions than they did.
+/// Records the operations whose meaning changes under the output format's conventions.
 fn conventions(history: &Imported, written: Conventions, matters: bool, losses: &mut Losses) {
     if history.conventions == written {
         return;
@@ -174,7 +174,7 @@ fn events(history: &Imported, to: &mut dyn Write, losses: &mut Losses) -> io::Re
     })
 }
 
-/// An invocation, a completion, or something of the nemesis.
+/// An invocation, a completion or a nemesis entry.
 enum Entry<'h> {
     Invoke(&'h Operation),
     Complete(&'h Operation),
@@ -204,7 +204,7 @@ fn outcome(outcome: Outcome) -> &'static str {
     }
 }
 
-/// What stands in the columns or fields that all formats have.
+/// The fields of an entry, common to all formats.
 struct Row<'h> {
     kind: &'static str,
     process: Value,
@@ -218,7 +218,7 @@ struct Row<'h> {
     line: usize,
 }
 
-/// `tuples`: keys stand in values, as `[key value]`.
+/// Builds a row. With `tuples`, keys are written inside values as `[key value]`.
 fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
     let of = |operation: &'h Operation, kind, value: &Value, at: Moment, error| {
         let (value, key) = match &operation.op.key {
@@ -256,7 +256,7 @@ fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
     }
 }
 
-/// A name as a keyword, or as a text where that can't be.
+/// A name as a keyword if possible, else as a string.
 fn name(name: &str) -> Value {
     if is_token(name) { Value::Keyword(name.into()) } else { Value::Text(name.into()) }
 }
@@ -319,7 +319,7 @@ fn maps(history: &Imported, format: Format, stated: &Stated, to: &mut dyn Write)
 
 fn columns(history: &Imported, format: Format, to: &mut dyn Write, losses: &mut Losses) -> io::Result<()> {
     let prefix = if format == Format::JepsenLog { "INFO  jepsen.util - " } else { "" };
-    // The columns have no place for a key but the value.
+    // Columnar formats can store a key only inside the value.
     let all_keyed = history.operations.iter().all(|operation| operation.op.key.is_some());
     let unspeakable = |operation: &Operation| {
         let pair = all_keyed || operation.op.value.as_sequence().is_some_and(|pair| pair.len() == 2);

@@ -37,7 +37,7 @@ pub(super) fn write(history: &Imported, to: &mut dyn Write, losses: &mut Losses)
                 continue;
             }
             Known::Maybe => {
-                // Its process may go on, but its operation never ends here.
+                // The operation never completes in this format, so it needs its own process.
                 spare = spare.saturating_add(1);
                 processes.insert(operation.invoked.index, spare);
             }
@@ -93,7 +93,7 @@ fn line(
     };
     let key = Value::Text(operation.op.key.as_ref().map_or(KEY.into(), |key| spell(texts.keys, key)));
     let value = match value {
-        // What a missing key reads as.
+        // A missing key reads as the empty string.
         Value::Nil if kind == "ok" && function == "get" => Value::Text("".into()),
         Value::Nil => Value::Nil,
         other => Value::Text(spell(texts.values, other)),
@@ -101,8 +101,7 @@ fn line(
     writeln!(to, "{{:process {process}, :type :{kind}, :f :{function}, :key {key}, :value {value}}}")
 }
 
-/// A value as text, different for different values: texts stand as they are unless they could be
-/// taken for another kind.
+/// Encodes a value as a string, injectively. Strings are quoted only if they resemble another type.
 fn text(value: &Value) -> SmolStr {
     match value {
         Value::Text(text) => {

@@ -1,5 +1,5 @@
-//! Transactions on registers for the testers of weak isolation, who know sessions and no times: Plume's text,
-//! that of AWDIT's tests, and DBCop's `history.bincode`.
+//! Writes register transactions in the untimed session formats of weak-isolation checkers: Plume, AWDIT's tests and
+//! DBCop's `history.bincode`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io::{self, Write};
@@ -16,14 +16,14 @@ struct Transaction {
     steps: Vec<Step>,
 }
 
-/// Numbers for values, which they keep if all of them are numbers that can be written.
+/// Maps values to integers. The mapping is the identity if all values are already valid integers.
 struct Numbers<'h> {
     known: HashMap<&'h Value, i64>,
     renamed: bool,
 }
 
 impl<'h> Numbers<'h> {
-    /// `least`: the smallest number that may stand there.
+    /// `min` is the smallest valid number.
     fn new(values: impl Iterator<Item = &'h Value> + Clone, least: i64) -> Numbers<'h> {
         let renamed = values.clone().any(|value| value.as_int().is_none_or(|number| number < least));
         let mut known = HashMap::new();
@@ -158,7 +158,7 @@ fn bincode(sessions: &[Vec<Transaction>], to: &mut dyn Write) -> io::Result<()> 
     for count in [0, sessions.len(), keys.len(), all().count(), events] {
         number(count)?;
     }
-    // What it is, and when it began and ended, which nobody reads.
+    // The description and the start and end times, which checkers ignore.
     for text in ["written by duress", "1970-01-01T00:00:00+00:00", "1970-01-01T00:00:00+00:00"] {
         to.write_all(&(text.len() as u64).to_le_bytes())?;
         to.write_all(text.as_bytes())?;

@@ -1,4 +1,4 @@
-//! The stored form: every event survives it, and what a crash or a stranger leaves is told apart.
+//! Tests of the storage format: round trips, truncation and malformed input.
 
 use duress_core::history::*;
 use proptest::prelude::*;
@@ -137,7 +137,7 @@ fn errors_have_their_place() {
     assert!(matches!(jsonl::read(&newer[..]), Err(jsonl::ReadError::Version { found: 99 })));
 }
 
-/// What an operation and its result of format 1 are now.
+/// Operations and results of format 1 map to their current representation.
 #[test]
 fn format_1_is_still_read() {
     let lines = [

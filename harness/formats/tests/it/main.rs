@@ -1,4 +1,4 @@
-//! Histories of other tools: what is read, what is refused and where, and that nothing panics.
+//! Integration tests of history formats: parsing, located errors and robustness.
 
 mod dialects;
 mod jsonl;
@@ -38,7 +38,7 @@ fn formats_read(name: &str, options: &Options) -> Imported {
     read(&corpus(name), options).unwrap()
 }
 
-/// What a history says, without where and in which format.
+/// The content of a history, without its source locations and format.
 type Said = Vec<(u64, Function, Option<Value>, Value, Option<Value>, Outcome, Option<Value>, usize, usize)>;
 
 fn said(history: &Imported) -> Said {
@@ -66,7 +66,7 @@ fn said(history: &Imported) -> Said {
     history.operations.iter().map(one).collect()
 }
 
-/// What a history's transactions are, a line each: whose, how it ended, and what it told.
+/// One line per transaction: process, outcome and steps.
 fn transactions(history: &Imported) -> Vec<String> {
     let told = |operation: &Operation| operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
     let line = |o: &Operation| format!("{} {:?} {}", o.process.0, o.outcome, told(o));

@@ -24,7 +24,7 @@ fn deep_nesting_and_giant_numbers_are_refused() {
     assert!(value(&deepest).is_ok());
 }
 
-/// Every hostile file is refused, where it is wrong and in words.
+/// Every malformed file is rejected with a location and a message.
 #[test]
 fn hostile_files_are_refused_where_they_are_wrong() {
     let mut found = String::new();

@@ -12,7 +12,7 @@ fn histories() -> impl Strategy<Value = (String, bool)> {
         let mut fresh = 10;
         for (process, function, argument, result, kind, timed, error) in entries {
             let time = if timed { ", :time 5" } else { "" };
-            // After an operation whose end is unknown a process is used no more.
+            // A process is never reused after an indeterminate operation.
             let process = if matches!(kind, "info" | "open") {
                 fresh += 1;
                 fresh
@@ -24,7 +24,7 @@ fn histories() -> impl Strategy<Value = (String, bool)> {
             writeln!(text, "{{:process {process} :type :invoke :f {function} :value {}{time}}}", tuple(&argument))
                 .unwrap();
             if kind != "open" {
-                // What changes something repeats its argument.
+                // Mutations echo their argument.
                 let repeats = [":write", ":cas", ":enqueue"].contains(&function);
                 let value = if kind == "ok" && !repeats { tuple(&result) } else { tuple(&argument) };
                 let error = error
@@ -59,7 +59,7 @@ fn edn() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Reads whatever it is in every format; an error must lie within the text.
+/// Reads the bytes in every format and checks that error positions are within the input.
 fn survives(bytes: &[u8]) {
     for format in std::iter::once(None).chain(Format::ALL.map(Some)) {
         for keys in [Keys::Auto, Keys::Independent] {
@@ -73,7 +73,7 @@ fn survives(bytes: &[u8]) {
                     }
                 }
                 Err(error) => {
-                    // Compressed text has other lines; a frame that is to be skipped begins otherwise.
+                    // Positions refer to decompressed text. Skippable zstd frames have their own magic bytes.
                     let skipped = bytes.get(1..4) == Some(&[0x2a, 0x4d, 0x18]);
                     let compressed =
                         skipped || [[0x1f, 0x8b], [0x28, 0xb5], [0xfd, b'7']].iter().any(|m| bytes.starts_with(m));

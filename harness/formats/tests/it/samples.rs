@@ -206,7 +206,7 @@ fn formats_are_detected() {
 fn compressed_histories_are_read() {
     for name in ["valid/plain.edn.gz", "valid/plain.edn.zst", "valid/plain.edn.xz"] {
         let history = import(name);
-        // Two parts, one after the other.
+        // Each file has two concatenated streams.
         assert_eq!(history.operations.len(), 2, "{name}");
         assert_eq!(history.operations[1].invoked.line, 2, "{name}");
     }
@@ -231,7 +231,7 @@ fn histories_of_elle_cli_are_read() {
     let fork = import("valid/elle-long-fork.edn");
     let processes: Vec<u64> = fork.operations.iter().map(|o| o.process.0).collect();
     assert_eq!((processes, fork.independent), (vec![1, 2], false));
-    // Nobody says whose the operations are; the function does.
+    // Entries without a process are paired by function.
     let comments = import("valid/elle-comments.edn");
     let [read, write] = &comments.operations[..] else { panic!() };
     assert_eq!((read.completed.map(|m| m.line), write.completed.map(|m| m.line)), (Some(4), Some(3)));
@@ -310,7 +310,7 @@ fn names_of_objects_are_the_same_as_texts_elsewhere() {
     };
     assert_eq!(value(r#"[{"a":1,"b":2},"c"]"#, Format::Json), r#"[{:a 1, :b 2} "c"]"#);
     assert_eq!(value(r#"[{"a":1,"b":2},"a"]"#, Format::Json), r#"[{"a" 1, :b 2} "a"]"#);
-    // In EDN they differ, which JSON can't say.
+    // EDN distinguishes the two, but JSON cannot.
     let text = "{:process 0 :type :invoke :f :txn :value [{:a 1} \"a\"]}";
     let history = read(text.as_bytes(), &Options::default()).unwrap();
     assert_eq!(history.operations[0].op.value.to_string(), "[{:a 1} \"a\"]");

@@ -39,11 +39,11 @@ fn transactions_are_written_for_testers_of_weak_isolation() {
             }
         }
     }
-    // What is no transaction on registers is told.
+    // Operations other than register transactions are reported as losses.
     let lists = import("valid/elle-append.json");
     let lost = losses(&lists, Format::Plume);
     assert!(lost.iter().any(|loss| loss.grave && loss.count > 0), "{lost:?}");
-    // The other way round an order is made up, and told.
+    // The reverse conversion invents an order, and reports that.
     let mut text = Vec::new();
     let lost = write(&import("valid/plume.txt"), Format::Edn, &mut text).unwrap();
     assert_eq!(lost.iter().filter(|loss| loss.grave).map(|loss| loss.count).sum::<usize>(), 4, "{lost:?}");
@@ -66,7 +66,7 @@ fn logs_of_cobra_are_sessions() {
     let both = duress_formats::merge(vec![("a".into(), of(&first)), ("b".into(), of(&second))]).unwrap();
     let expected = ["0 Ok [[:w -3 41]]", "0 Info [[:w -3 42]]", "1 Ok [[:r -3 41] [:r 5 nil]]"];
     assert_eq!(transactions(&both), expected);
-    // Cut anywhere, it is refused or read as far as it goes.
+    // Truncation at any offset must not panic.
     for end in 0..second.len() {
         let _ = read(&second[..end], &Options::default());
     }

@@ -1,13 +1,13 @@
-//! Findings as GitHub's workflow commands: lines of a log that the host shows beside the code.
+//! Findings as GitHub workflow commands, which GitHub shows as code annotations.
 
 use duress_checker_api::{Class, Verdict};
 
 use super::Told;
 
-/// The host shows no more of each kind.
+/// GitHub's limit for annotations of each kind.
 const MOST: usize = 10;
 
-/// A line for each promise that was not kept, or of which it isn't known.
+/// One annotation for each invalid or unknown check.
 pub fn annotations(all: &[Told]) -> Vec<String> {
     let line = |(told, promise): (&Told, &super::Promise)| {
         let kind = if promise.class == Some(Class::Bug) { "error" } else { "warning" };
@@ -21,7 +21,7 @@ pub fn annotations(all: &[Told]) -> Vec<String> {
     promises.filter(|(_, promise)| promise.verdict != Verdict::Valid).take(MOST).map(line).collect()
 }
 
-/// Nothing in the text begins another command or property.
+/// Escapes text so that it cannot start another command or property.
 fn escaped(text: &str, property: bool) -> String {
     let mut escaped = text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     if property {

@@ -1,5 +1,4 @@
-//! JUnit's XML, as Jenkins, GitLab and GitHub's reporters read it: a test suite for each run, a test case for
-//! each promise.
+//! JUnit XML for Jenkins, GitLab and GitHub reporters: one test suite per run and one test case per check.
 
 use std::io;
 
@@ -10,7 +9,7 @@ use quick_xml::{ElementWriter, Writer};
 use super::{Promise, Told, word};
 use crate::markup::sanitize;
 
-/// The file's text.
+/// Renders the runs as JUnit XML.
 pub fn junit(all: &[Told]) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
     suites(&mut xml, all).expect("writing to memory cannot fail");

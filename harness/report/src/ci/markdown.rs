@@ -10,7 +10,7 @@ use crate::text::markdown as escaped;
 /// GitHub takes summaries of up to 1 MiB.
 const LONGEST: usize = 1_000_000;
 
-/// What came of all, what is wrong first.
+/// Renders a summary of all runs, failures first.
 pub fn markdown(all: &[Told]) -> String {
     let mut sorted: Vec<&Told> = all.iter().collect();
     sorted.sort_by_key(|told| std::cmp::Reverse(told.verdict()));
@@ -63,7 +63,7 @@ fn one(told: &Told) -> String {
         text.push('\n');
     }
     if !told.replay.is_empty() {
-        // Nothing in a command ends the block.
+        // Prevent the command from closing the code fence.
         let _ = writeln!(text, "```sh\n{}\n```\n", told.replay.replace("```", "'''"));
     }
     text.push_str("| promise | | |\n|---|---|---|\n");

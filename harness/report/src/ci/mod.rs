@@ -1,7 +1,7 @@
-//! What other programs are told of runs: those that show test results, code findings and job summaries.
+//! Reports for CI systems: test results, code annotations and job summaries.
 //!
-//! All say the same of a run, in one [taxonomy](word): a broken promise is a failure; that nothing can be told is
-//! an error, and never a failure of the target.
+//! All formats share one [taxonomy](word): a violation is a failure, and an unknown verdict is an error, never a
+//! failure of the target.
 
 mod annotations;
 mod junit;
@@ -15,48 +15,48 @@ pub use sarif::sarif;
 
 use duress_checker_api::{Class, Results, Verdict};
 
-/// What a machine is told of a run, a hunt, or an entry of a suite.
+/// The result of a run, hunt or suite entry, as reported to CI.
 #[derive(Clone, Debug, Default)]
 pub struct Told {
-    /// The scenario's name; unique among those that are told together.
+    /// The scenario's name, unique within a report.
     pub name: String,
-    /// Its file as it was named, or where it is kept.
+    /// The scenario's path, as given or as stored.
     pub file: String,
-    /// The line of that file that says what is under test, from one.
+    /// The line of the scenario that declares the target, starting at 1.
     pub line: usize,
-    /// Which number fixed every choice.
+    /// The run's seed.
     pub seed: Option<u64>,
-    /// What came of it, in a sentence.
+    /// A one-sentence summary.
     pub words: String,
-    /// What was judged.
+    /// The result of each check.
     pub promises: Vec<Promise>,
-    /// What happened, point by point, if something went wrong.
+    /// The steps of the counterexample, if any.
     pub story: Vec<String>,
-    /// The command that repeats it.
+    /// The command that reproduces the run.
     pub replay: String,
-    /// Files that show more.
+    /// Paths of files with more detail.
     pub attachments: Vec<String>,
-    /// How long it took.
+    /// The duration in seconds.
     pub seconds: f64,
 }
 
-/// One promise, and whether it was kept.
+/// The result of one check.
 #[derive(Clone, Debug)]
 pub struct Promise {
-    /// The judge's name, or that of what was violated.
+    /// The name of the checker or of the violated property.
     pub name: String,
-    /// Whether it was kept.
+    /// The verdict.
     pub verdict: Verdict,
-    /// Which kind of not valid.
+    /// The class of a verdict other than valid.
     pub class: Option<Class>,
-    /// That in a sentence.
+    /// A one-sentence summary.
     pub summary: String,
-    /// The story behind it.
+    /// The detailed explanation.
     pub explanation: Vec<String>,
 }
 
 impl Promise {
-    /// Those of judged results.
+    /// One entry for each checker report.
     pub fn of(results: &Results) -> Vec<Promise> {
         let promise = |report: &duress_checker_api::Report| Promise {
             name: report.checker.to_string(),
@@ -70,12 +70,12 @@ impl Promise {
 }
 
 impl Told {
-    /// The verdict on all promises together.
+    /// The combined verdict of all checks.
     pub fn verdict(&self) -> Verdict {
         self.promises.iter().map(|promise| promise.verdict).max().unwrap_or(Verdict::Unknown)
     }
 
-    /// Which kind of not valid it is; `None` if it is valid.
+    /// The class of the combined verdict. `None` if it is valid.
     pub fn class(&self) -> Option<Class> {
         let verdict = self.verdict();
         let worst = self.promises.iter().filter(|promise| promise.verdict == verdict).filter_map(|one| one.class).max();
@@ -83,12 +83,12 @@ impl Told {
     }
 }
 
-/// What every machine output calls a result: `ok`, `bug`, `unavailable`, `inconclusive`, `infrastructure`.
+/// The outcome name in machine-readable output: `ok`, `bug`, `unavailable`, `inconclusive` or `infrastructure`.
 pub fn word(class: Option<Class>) -> String {
     class.map_or_else(|| "ok".to_string(), |class| class.to_string())
 }
 
-/// Text as it stands in the path or the query of an address (RFC 3986, section 2.1).
+/// Percent-encodes text for a URL path or query (RFC 3986, section 2.1).
 pub fn encoded(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
     text.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
@@ -136,6 +136,6 @@ mod tests {
     fn what_it_is_called_is_the_same_everywhere() {
         let [bad, unsure] = &examples()[..] else { panic!("two examples") };
         assert_eq!([word(bad.class()), word(unsure.class()), word(None)], ["bug", "infrastructure", "ok"]);
-        assert_eq!(word(Told::default().class()), "inconclusive", "nothing judged is not ok");
+        assert_eq!(word(Told::default().class()), "inconclusive", "a run without checks is not ok");
     }
 }

@@ -1,4 +1,4 @@
-//! SARIF 2.1.0, by which code hosts show findings beside the lines that they are about: here the scenario's.
+//! SARIF 2.1.0 output, which code hosts show as findings on the scenario file.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use super::{Told, encoded, word};
 
-/// Hosts take no more results of one file than this.
+/// The maximum number of results that code hosts accept per file.
 const RESULTS: usize = 5_000;
-/// Hosts cut longer messages.
+/// Code hosts truncate longer messages.
 const LONGEST: usize = 1_000;
 
-/// The file, with what is not valid. `version` is this program's.
+/// Renders the checks that are not valid as SARIF. `version` is the version of Duress.
 pub fn sarif(all: &[Told], version: &str) -> Value {
     let bad = |told: &&Told| told.verdict() != Verdict::Valid;
     let mut rules: BTreeMap<&str, usize> = BTreeMap::new();
@@ -60,7 +60,7 @@ fn results(told: &Told, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
             "level": if promise.class == Some(Class::Bug) { "error" } else { "warning" },
             "message": { "text": format!("{}: {}{again}", told.name, clip(&promise.summary)) },
             "locations": [{ "physicalLocation": place }],
-            // The same finding in another run is the same finding.
+            // A stable fingerprint deduplicates findings across runs.
             "partialFingerprints": { "duress/v1": format!("{}/{}", told.name, promise.name) },
             "properties": { "outcome": word(promise.class), "seed": told.seed },
         });
@@ -76,7 +76,7 @@ fn clip(text: &str) -> String {
     text.chars().take(LONGEST).collect()
 }
 
-/// A file as a reference that is relative where the file is.
+/// A path as a URI reference. Relative paths stay relative.
 fn uri(file: &str) -> String {
     encoded(file.trim_start_matches("./"))
 }
@@ -88,7 +88,7 @@ mod tests {
         let sarif = super::sarif(&super::super::examples(), "1.2.3");
         let run = &sarif["runs"][0];
         let results = run["results"].as_array().unwrap();
-        assert_eq!(results.len(), 2, "what is valid is no finding");
+        assert_eq!(results.len(), 2, "valid checks produce no findings");
         for result in results {
             let rule = &run["tool"]["driver"]["rules"][result["ruleIndex"].as_u64().unwrap() as usize];
             assert_eq!(rule["id"], result["ruleId"]);

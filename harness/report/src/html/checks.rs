@@ -7,10 +7,10 @@ use maud::{Markup, html};
 use super::{graph, intervals};
 use crate::timeline::{Row, Timeline, orders as orders_of};
 
-/// So many lines of an explanation are shown at once.
+/// The number of explanation lines shown before the rest is collapsed.
 const LINES: usize = 60;
 
-/// What each judge says: what is not valid in full, the rest to be opened.
+/// Renders each checker's report. Valid ones start collapsed.
 pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
     let mut reports: Vec<&Report> = results.reports.iter().collect();
     reports.sort_by_key(|report| std::cmp::Reverse(report.verdict));
@@ -35,7 +35,7 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>) -> Markup {
     }
 }
 
-/// The pictures and words behind a verdict.
+/// Renders the diagrams and text that explain a verdict.
 fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
     let (shown, folded) = report.explanation.split_at(report.explanation.len().min(LINES));
     html! {
@@ -75,7 +75,7 @@ fn core(report: &Report, run: &Run<'_>) -> Markup {
     }
 }
 
-/// The orders that were tried of them, each with what is impossible after it.
+/// Renders the attempted orders, each with the operation that cannot follow it.
 fn orders(report: &Report, run: &Run<'_>) -> Markup {
     let rows: Vec<Vec<String>> = orders_of(|at| run.operations.get(at), run.conventions, report)
         .into_iter()
@@ -88,15 +88,15 @@ fn orders(report: &Report, run: &Run<'_>) -> Markup {
     table(&Table { title, columns: vec!["after".into(), "this is impossible".into()], rows })
 }
 
-/// So many acknowledgements are shown of two nodes that both led.
+/// The maximum number of acknowledgements shown for two concurrent leaders.
 const ROWS: usize = 24;
 
-/// Two columns of who acknowledged what, from when the second one began while the first went on.
+/// Renders the writes that two leaders acknowledged, side by side, from the start of their overlap.
 fn both_acknowledged(run: &Run<'_>) -> Markup {
     let changes = |o: &&Operation| o.outcome == Outcome::Ok && !o.op.f.reads() && o.node.is_some() && !o.op.is_probe();
     let mut acts: Vec<&Operation> = run.operations.iter().filter(changes).collect();
     acts.sort_by_key(|o| o.completed.map(|moment| moment.index));
-    // The first that a node acknowledged after another had done so in a higher term.
+    // Find the first acknowledgement after another node acknowledged in a higher term.
     let mut newest: Option<(usize, &Operation)> = None;
     let late = acts.iter().enumerate().find_map(|(at, act)| match newest {
         Some((first, new)) if act.term < new.term && act.node != new.node => Some((first, new, *act, at)),

@@ -1,19 +1,18 @@
-//! A cycle as a picture: who comes before whom, and why.
+//! Draws a dependency cycle as SVG.
 
 use duress_checker_api::Drawing;
 use maud::{Markup, html};
 
 use crate::markup::px;
 
-/// Measures, in pixels.
+/// Dimensions in pixels.
 const WIDTH: f64 = 900.0;
 const NODE: f64 = 22.0;
 
-/// At most so many are drawn.
+/// The maximum number of nodes.
 const MOST: usize = 24;
 
-/// The nodes on a circle, arrows between them with what each says. Empty if there is nothing to draw, or too
-/// much.
+/// Draws the nodes on a circle, with labelled edges. Empty if there are no nodes or too many.
 pub(super) fn svg(drawing: &Drawing) -> Markup {
     let count = drawing.nodes.len();
     if count == 0 || count > MOST {
@@ -22,7 +21,7 @@ pub(super) fn svg(drawing: &Drawing) -> Markup {
     let radius = 60.0 + 26.0 * count as f64;
     let height = 2.0 * radius + 4.0 * NODE;
     let place = |at: usize| {
-        // The first one on the left, so that words have room between two.
+        // Start on the left, so that labels fit between two nodes.
         let angle = std::f64::consts::PI + std::f64::consts::TAU * at as f64 / count as f64;
         (WIDTH / 2.0 + 1.6 * radius * angle.cos(), height / 2.0 + radius * angle.sin())
     };
@@ -31,7 +30,7 @@ pub(super) fn svg(drawing: &Drawing) -> Markup {
         let (dx, dy) = (x2 - x1, y2 - y1);
         let length = dx.hypot(dy).max(1.0);
         let (ux, uy) = (dx / length, dy / length);
-        // Bent to one side, so that there and back are two lines.
+        // Curve edges so that opposite ones do not coincide.
         let bend = 0.18 * length;
         let (cx, cy) = ((x1 + x2) / 2.0 + uy * bend, (y1 + y2) / 2.0 - ux * bend);
         let (sx, sy) = (x1 + ux * NODE, y1 + uy * NODE);

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use crate::timeline::Row;
 
-/// Measures of pictures, in pixels.
+/// Dimensions in pixels.
 const LANE: usize = 34;
 const LABEL: usize = 150;
 const MIN_STEP: usize = 14;
@@ -38,7 +38,7 @@ pub(super) fn operations(rows: &[&Row], columns: usize) -> Markup {
     frame(width, height, &content)
 }
 
-/// Who had what from when to when, to scale; where two had it, a band behind both.
+/// Draws the intervals of resource holders to scale, and highlights the overlap of two.
 pub(super) fn bars(bars: &[Bar]) -> Markup {
     let (Some(from), Some(to)) = (bars.iter().map(|bar| bar.from.0).min(), bars.iter().map(|bar| bar.to.0).max())
     else {

@@ -1,7 +1,7 @@
-//! A report as one page that needs nothing else: no network, no fonts, no other file.
+//! A self-contained HTML report that loads no fonts or other resources.
 //!
-//! What matters is text, and is there without scripts: the verdict, what was promised, the story, the
-//! command that repeats it. The timeline is drawn by `page.js` from a chart of the run.
+//! The verdict, guarantees, counterexample and replay command are readable without scripts. `page.js` draws the
+//! timeline from embedded data.
 
 mod chart;
 mod checks;
@@ -18,38 +18,38 @@ use crate::checked::Checked;
 use crate::logs::Line;
 pub use crate::markup::{escape, finish};
 
-/// What a page shows. Whatever is empty is left out.
+/// The content of an HTML report. Empty parts are omitted.
 #[derive(Default)]
 pub struct Page<'a> {
     /// The scenario's name, or the history's.
     pub name: &'a str,
     /// The verdict in a sentence.
     pub verdict: String,
-    /// What was promised, and under which conditions.
+    /// The guarantees and their assumptions.
     pub promised: Vec<String>,
-    /// What was run, in a sentence.
+    /// A one-sentence description of the run.
     pub subject: String,
-    /// The story, point by point; numbers in front are left to the page.
+    /// The steps of the counterexample. Leading numbers become list numbers.
     pub story: Vec<String>,
-    /// Commands to copy: what each does, and the command.
+    /// Commands to copy, as `(label, command)`.
     pub commands: Vec<(&'static str, String)>,
-    /// What else is known: a word, and a sentence.
+    /// Further details, as `(label, text)`.
     pub facts: Vec<(String, String)>,
-    /// What the judges say.
+    /// The checker results.
     pub results: Option<&'a Results>,
-    /// The run that they judged.
+    /// The checked run.
     pub run: Option<&'a Run<'a>>,
     /// The verdict, where there are no results.
     pub outcome: Option<Verdict>,
-    /// Runs with pages of their own.
+    /// Runs that have their own reports.
     pub listed: Vec<Listed>,
-    /// What a hunt has found.
+    /// The findings of a hunt.
     pub findings: Vec<Finding>,
-    /// What grew while it went on.
+    /// Progress curves.
     pub curves: Vec<Curve>,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
     pub diagram: String,
-    /// What the nodes' logs say around what went wrong.
+    /// Node log lines around the violation.
     pub logs: Vec<Line>,
     /// The scenario's text.
     pub scenario: String,
@@ -58,54 +58,54 @@ pub struct Page<'a> {
 /// A run in a list.
 #[derive(Clone, Debug)]
 pub struct Listed {
-    /// Its name.
+    /// The run's name.
     pub name: String,
-    /// What it is worth.
+    /// The verdict.
     pub verdict: Verdict,
-    /// What came of it, in a word of the [taxonomy](crate::ci::word).
+    /// The [outcome name](crate::ci::word).
     pub outcome: String,
-    /// That in a sentence.
+    /// A one-sentence summary.
     pub words: String,
-    /// How long it took.
+    /// The duration in seconds.
     pub seconds: f64,
-    /// Where its page is; empty if it has none.
+    /// The link to the run's report. Empty if there is none.
     pub page: String,
 }
 
-/// Something that a hunt has found.
+/// A violation that a hunt found.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
-    /// Which promise was broken.
+    /// The violated property.
     pub property: String,
-    /// How, in a sentence.
+    /// A one-sentence summary.
     pub summary: String,
-    /// In how many runs, and how small it was made.
+    /// Notes on frequency and shrinking.
     pub remarks: Vec<String>,
-    /// The story, point by point.
+    /// The steps of the counterexample.
     pub story: Vec<String>,
-    /// The command that repeats it.
+    /// The command that reproduces the violation.
     pub replay: String,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
     pub diagram: String,
 }
 
-/// Something that grew over time.
+/// A metric over time.
 #[derive(Clone, Debug, Default)]
 pub struct Curve {
-    /// What.
+    /// The metric's name.
     pub name: &'static str,
-    /// How much it was after so many seconds, ascending.
+    /// `(seconds, value)` points in ascending order.
     pub points: Vec<(f64, f64)>,
 }
 
-/// How our pages look.
+/// The stylesheet of HTML reports.
 pub const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
 /// Keeps browsers from asking a server for a page's icon.
 pub const NO_ICON: &str = "<link rel=\"icon\" href=\"data:,\">";
 
-/// Nothing may be loaded, whatever gets into the page.
+/// A content security policy that blocks all external loads, even by injected content.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
 impl Page<'_> {
@@ -162,7 +162,7 @@ impl Page<'_> {
         }
     }
 
-    /// What was run, what it promised, the story, and how to have it again.
+    /// Renders the subject, guarantees, counterexample and replay commands.
     fn summary(&self) -> Markup {
         html! {
             @if !self.subject.is_empty() { p.subject { (self.subject) } }
@@ -180,7 +180,7 @@ impl Page<'_> {
     }
 }
 
-/// The page of a judged history of somebody's.
+/// Renders the HTML report of a checked history file.
 pub fn page(checked: &Checked<'_>) -> String {
     let (run, results) = (Run::imported(checked.history), checked.renumbered_results());
     let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Full(&run.operations), Source::Packed);

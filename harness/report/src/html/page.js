@@ -1,5 +1,5 @@
-// The timeline of a report: one canvas on which everything shares one axis of time, so that a fault, who led,
-// what clients asked and how long they waited can be read off below each other.
+// Draws a report's timeline on one canvas. Faults, leadership, operations and latencies share a time axis,
+// so they can be compared vertically.
 'use strict';
 
 for (const button of document.querySelectorAll('.copy')) {
@@ -9,7 +9,7 @@ for (const button of document.querySelectorAll('.copy')) {
       await navigator.clipboard.writeText(code.textContent);
       button.textContent = 'Copied';
     } catch {
-      // A page from disk may not write to the clipboard: the command is marked, for Ctrl-C.
+      // A local file may lack clipboard access, so select the command for Ctrl-C.
       getSelection().selectAllChildren(code);
       button.textContent = 'Ctrl-C';
     }
@@ -26,7 +26,7 @@ if (document.getElementById('data')) {
   const ops = data.operations;
   const OUTCOMES = ['ok', 'fail', 'info'];
 
-  // What is seen: from when to when, in µs; and what is marked.
+  // The visible time range in µs, and the selection.
   const view = { from: 0, to: data.end, found: [], at: -1, anomaly: -1, marked: new Set(), query: '' };
   const core = new Set(data.anomalies.flatMap((anomaly) => anomaly.operations));
   let width = 0;
@@ -36,7 +36,7 @@ if (document.getElementById('data')) {
   // Labels are narrower where there is little room.
   const gutter = () => (width < 600 ? 74 : 150);
 
-  // ---- words ----
+  // ---- formatting ----
 
   const time = (at, digits) => {
     if (!data.timed) return `entry ${Math.round(at / 1000)}`;
@@ -68,7 +68,7 @@ if (document.getElementById('data')) {
     const fits = Math.floor(most / 6.3);
     if (fits >= 3) pen.fillText(words.length > fits ? `${words.slice(0, fits - 1)}…` : words, px, py);
   };
-  // The first place in an ascending list whose value is not less.
+  // Binary search for the lower bound in a sorted list.
   const place = (list, value) => {
     let [low, high] = [0, list.length];
     while (low < high) {
@@ -79,7 +79,7 @@ if (document.getElementById('data')) {
   };
   const longest = ops.took.reduce((most, took) => Math.max(most, took), 0);
 
-  // Bars that overlap stand in rows of their own, as few as do.
+  // Packs overlapping bars into as few rows as possible.
   const pack = (bars, most) => {
     const ends = [];
     for (const bar of bars) {
@@ -111,7 +111,7 @@ if (document.getElementById('data')) {
     };
   };
 
-  // Each pair of hosts whose links were harmed, and when; both ways or one.
+  // The link faults of each pair of hosts, in one or both directions.
   const pairs = new Map();
   for (const one of data.faults) {
     for (const [from, to] of one.links) {
@@ -223,7 +223,7 @@ if (document.getElementById('data')) {
           pen.globalAlpha = 1;
         }
         const last = place(ops.began, view.to);
-        // Where many share a pixel, one of each outcome is enough to see that it is there.
+        // Draw only one operation of each outcome per pixel.
         const seen = new Set();
         const scale = (width - left) / (view.to - view.from);
         for (let i = first(); i < last; i += 1) {
@@ -297,7 +297,7 @@ if (document.getElementById('data')) {
     };
   };
 
-  // How often something happened at each node.
+  // Event rates per node.
   const countTrack = (name, { width: step, nodes: counted }, words) => {
     const nodes = Object.entries(counted);
     const most = nodes.reduce((all, [, counts]) => counts.reduce((max, count) => Math.max(max, count), all), 1);
@@ -333,7 +333,7 @@ if (document.getElementById('data')) {
         pen.strokeStyle = colours.lead;
         for (const [name, points] of clocks) {
           pen.beginPath();
-          // It was so from when it was measured, as far as anybody knows.
+          // A measurement is assumed to hold from the time it was taken.
           points.forEach(([at, ms], i) => { if (i) pen.lineTo(x(at), y(points[i - 1][1])); else pen.moveTo(x(at), y(ms)); pen.lineTo(x(at), y(ms)); });
           pen.stroke();
           const [at, ms] = points.find((point) => point[1] !== 0) ?? points[0];
@@ -361,7 +361,7 @@ if (document.getElementById('data')) {
     },
   });
 
-  // Each operation by itself, where there are not too many of them.
+  // Individual operations, if there are few enough.
   const waits = (y) => {
     const [first, last] = [place(ops.began, view.from - longest), place(ops.began, view.to)];
     if (last - first > 8000) return;
@@ -394,7 +394,7 @@ if (document.getElementById('data')) {
     ].filter(Boolean);
     let top = 30;
     for (const track of tracks) {
-      // Rows that have names of their own stand below the track's.
+      // Named rows go below the track's label.
       if (track.labels) top += 15;
       track.top = top + 4;
       top += track.height + 14;
@@ -419,7 +419,7 @@ if (document.getElementById('data')) {
     pen.clearRect(0, 0, width, height);
     pen.font = '11px system-ui, sans-serif';
     axis(height);
-    // Faults lie behind everything that happened meanwhile.
+    // Faults are drawn in the background.
     pen.globalAlpha = 0.08;
     pen.fillStyle = colours.band;
     for (const { from, to } of data.faults) pen.fillRect(Math.max(x(from), left), 18, Math.max(Math.min(x(to ?? data.end), width) - Math.max(x(from), left), 0), height);
@@ -480,7 +480,7 @@ if (document.getElementById('data')) {
     draw();
   };
 
-  // ---- moving ----
+  // ---- navigation ----
 
   const show = (from, to) => {
     const length = Math.min(Math.max(to - from, data.timed ? 20 : 2000), data.end * 1.02);

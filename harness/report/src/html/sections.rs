@@ -1,4 +1,4 @@
-//! The parts of a page.
+//! The sections of an HTML report.
 
 use maud::{Markup, PreEscaped, html};
 
@@ -7,7 +7,7 @@ use super::{Curve, Finding, Listed};
 use crate::logs::Line;
 use crate::markup::script_data;
 
-/// Points of a story, which may have numbers of their own.
+/// Renders the steps of a counterexample, keeping any leading numbers.
 pub(super) fn story(steps: &[String]) -> Markup {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     html! {
@@ -42,7 +42,7 @@ pub(super) fn finding(finding: &Finding) -> Markup {
     }
 }
 
-/// Small pictures beside each other, each from zero to its most.
+/// Renders small plots side by side, each scaled from zero to its maximum.
 pub(super) fn curves(curves: &[Curve]) -> Markup {
     // Two points show no trend.
     let curves: Vec<&Curve> = curves.iter().filter(|curve| curve.points.len() > 2).collect();
@@ -74,7 +74,7 @@ fn plot(Curve { name, points }: &Curve) -> Markup {
     }
 }
 
-/// The place of the timeline, and what it is drawn from.
+/// Renders the timeline's container and embedded data.
 pub(super) fn timeline(chart: &Chart) -> Markup {
     // A chart holds only numbers, strings and lists, so serializing cannot fail.
     let data = serde_json::to_string(chart).unwrap_or_default();
@@ -114,7 +114,7 @@ pub(super) fn list(runs: &[Listed]) -> Markup {
     }
 }
 
-/// The merged logs, with who said what.
+/// Renders the merged node logs.
 pub(super) fn logs(lines: &[Line]) -> Markup {
     html! {
         section #logs {

@@ -6,12 +6,12 @@ use duress_core::history::{Moment, Time};
 
 use super::source::Source;
 
-/// How moments become places on the page, in µs.
+/// Maps moments to positions on the time axis, in µs.
 #[derive(Clone, Copy)]
 pub(super) enum Clock {
-    /// By their times.
+    /// Positions are timestamps.
     Time,
-    /// By their order, where times are unknown or contradict it: a millisecond each.
+    /// One millisecond per entry, if timestamps are missing or out of order.
     Order,
 }
 

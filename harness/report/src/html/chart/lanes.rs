@@ -1,4 +1,4 @@
-//! Processes side by side: which lane of the timeline each has.
+//! Assigns processes to timeline lanes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -6,19 +6,19 @@ use duress_core::history::{Host, Process};
 
 use super::source::Source;
 
-/// No timeline has more lanes. Processes beyond that share them.
+/// The maximum number of lanes. Further processes share them.
 const MOST: usize = 400;
 
 /// The lanes of a run's processes.
 pub(super) struct Lanes {
-    /// What is written beside each.
+    /// The label of each lane.
     pub(super) names: Vec<String>,
     of: HashMap<Process, u32>,
 }
 
 impl Lanes {
-    /// A process that begins takes the lane of one that is over, on the same client host if there is such:
-    /// that is how clients go on after an indeterminate operation. O(n log n).
+    /// Assigns lanes. A new process reuses the lane of a finished one on the same client host, as a client does after
+    /// an indeterminate operation. O(n log n).
     pub(super) fn of(source: Source<'_>) -> Lanes {
         let mut last: HashMap<Process, u64> = HashMap::new();
         for operation in source.outlines() {
@@ -26,7 +26,7 @@ impl Lanes {
             let known = last.entry(operation.process).or_default();
             *known = end.max(*known);
         }
-        // Lanes by their host and by when their process is over.
+        // The lanes of each host, ordered by when their process ends.
         let mut taken: BTreeMap<Option<&Host>, BTreeSet<(u64, u32)>> = BTreeMap::new();
         let mut lanes: Vec<(Option<&Host>, Vec<u64>)> = Vec::new();
         let mut of = HashMap::new();
@@ -53,7 +53,7 @@ impl Lanes {
             lanes[lane as usize].1.push(process.0);
             of.insert(process, lane);
         }
-        // Those of one host stand together.
+        // Group lanes by host.
         let mut order: Vec<usize> = (0..lanes.len()).collect();
         order.sort_by_key(|lane| (lanes[*lane].0, lanes[*lane].1.first().copied()));
         let mut place = vec![0; lanes.len()];

@@ -1,8 +1,7 @@
-//! What the page's timeline is drawn from: everything of a run that has a time, in a few megabytes however
-//! long the run was.
+//! The data behind the HTML timeline, limited to a few megabytes for any run length.
 //!
-//! Around what went wrong each operation is there by itself. Elsewhere, if there are too many, they are
-//! counted by lane and span of time: none is left out.
+//! Operations near a violation are listed individually. If there are too many, the rest are aggregated by lane and time
+//! bucket, so none is dropped.
 
 mod axis;
 mod lanes;
@@ -20,50 +19,50 @@ use self::lanes::Lanes;
 use self::rates::{Rates, round_width};
 use self::source::Source;
 
-/// So many operations are there by themselves.
+/// The number of operations listed individually.
 const DRAWN: usize = 16_000;
-/// The others are counted in at most so many cells.
+/// The maximum number of cells for aggregated operations.
 const CELLS: i64 = 60_000;
-/// No more facts, changes of roles, or faults are there than these; the page says how many are not.
+/// The maximum number of facts, role changes or faults. The report states how many were omitted.
 const MARKS: usize = 5_000;
-/// The words of an operation are cut after so many characters.
+/// The maximum length of an operation's label, in characters.
 const WORDS: usize = 140;
-/// So many violations can be gone to, one after the other.
+/// The maximum number of anomalies in the navigation.
 const ANOMALIES: usize = 100;
 
-/// All of it. Times are in µs from the beginning.
+/// The timeline data. Times are in µs since the start.
 #[derive(Serialize)]
 pub(super) struct Chart {
-    /// Whether times are times, and not places in an order.
+    /// Whether positions are timestamps rather than entry indices.
     timed: bool,
     end: i64,
-    /// When each phase began.
+    /// The start of each phase.
     phases: Vec<(i64, String)>,
     lanes: Vec<String>,
     operations: Operations,
-    /// Those that are not there by themselves.
+    /// The aggregated operations.
     counted: Option<Counted>,
     faults: Vec<Band>,
-    /// Who had which role.
+    /// The roles of each node over time.
     roles: BTreeMap<Host, Vec<Span>>,
-    /// What nodes stated.
+    /// The facts that nodes reported.
     facts: Vec<(i64, String)>,
-    /// How far clocks were measured to be off, in ms, by their names.
+    /// Measured clock offsets in ms, by clock name.
     clocks: BTreeMap<String, Vec<(i64, f64)>>,
     anomalies: Vec<Anomaly>,
     rates: Rates,
-    /// How many syncs the disk of each node served, where that was counted.
+    /// The disk sync counts of each node, if measured.
     syncs: Option<Syncs>,
-    /// What had no room, in words.
+    /// Descriptions of omitted data.
     left_out: Vec<String>,
 }
 
-/// Operations by themselves, a list for each thing that is known of them.
+/// The individually listed operations, in columnar form.
 #[derive(Default, Serialize)]
 struct Operations {
-    /// How many there are in all.
+    /// The total number of operations in the history.
     total: usize,
-    /// From when to when all are here.
+    /// The time range in which all operations are listed.
     whole: (i64, i64),
     began: Vec<i64>,
     /// -1 if it never ended.
@@ -115,7 +114,7 @@ struct Anomaly {
     from: i64,
     to: i64,
     what: String,
-    /// Places in [`Operations`].
+    /// Indices into [`Operations`].
     operations: Vec<usize>,
 }
 
@@ -163,11 +162,11 @@ fn clip<T>(list: &mut Vec<T>, what: &str, left_out: &mut Vec<String>) {
     }
 }
 
-/// Which operations are there by themselves: those that show a violation, and those around the first.
+/// The operations to list individually: those of counterexamples, and those around the first violation.
 struct Chosen {
-    /// A run of operations, by their places.
+    /// A contiguous range of operation indices.
     range: std::ops::Range<usize>,
-    /// Others, ascending.
+    /// Further indices, sorted.
     more: Vec<usize>,
 }
 
@@ -181,7 +180,7 @@ impl Chosen {
             .or_else(|| invalid().find_map(|report| Some(place(report.bars.last()?.from))))
             .or_else(|| Some(place(run.faults.first()?.start?)))
             .unwrap_or(0);
-        // What led to it says more than what came of it.
+        // Show more context before the violation than after it.
         let from = middle.saturating_sub(DRAWN * 2 / 3).min(count.saturating_sub(DRAWN));
         let range = from..(from + DRAWN).min(count);
         let mut more: Vec<usize> = invalid().flat_map(|report| report.core.iter().copied()).collect();
@@ -198,7 +197,7 @@ impl Chosen {
         before.iter().copied().chain(self.range.clone()).chain(after.iter().copied())
     }
 
-    /// The place of an operation among the chosen ones.
+    /// The index of an operation within the selection.
     fn place(&self, at: usize) -> Option<usize> {
         let before = self.more.partition_point(|other| *other < self.range.start);
         if self.range.contains(&at) {
@@ -226,10 +225,10 @@ fn operations(source: Source<'_>, clock: Clock, lanes: &Lanes, chosen: &Chosen) 
     all
 }
 
-/// What was asked, what came of it, and who said so.
+/// Describes an operation's request, result and responding node.
 fn words(operation: &Operation) -> String {
     let answer = match (operation.outcome, &operation.result, operation.error_name()) {
-        // What gives nothing back has its argument as its result.
+        // A write-only operation echoes its argument as its result.
         (Outcome::Ok, Some(result), _) if *result != operation.op.value => operation.op.answer(result),
         (Outcome::Ok, ..) => "ok".into(),
         (_, _, Some(error)) => error.to_string(),
@@ -273,7 +272,7 @@ fn band(fault: &FaultSpan) -> Option<Band> {
     })
 }
 
-/// Who had which role, from one report to the next. A node that is down has none.
+/// The role of each node between observations. A node that is down has none.
 fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
     let mut roles: BTreeMap<Host, Vec<Span>> = BTreeMap::new();
     let mut open: BTreeMap<Host, Span> = BTreeMap::new();
@@ -311,7 +310,7 @@ fn roles(run: &Run<'_>, end: i64, left_out: &mut Vec<String>) -> BTreeMap<Host, 
 
 type Clocks = BTreeMap<String, Vec<(i64, f64)>>;
 
-/// What nodes stated, and how far their clocks were measured to be off.
+/// Collects the reported facts and the measured clock offsets.
 fn stated(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     let (mut facts, mut clocks) = (Vec::new(), Clocks::new());
     for event in run.events {
@@ -334,7 +333,7 @@ fn stated(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     (facts, clocks)
 }
 
-/// Disks are asked twice in a span or more often, so that none looks idle by chance.
+/// The minimum bucket width in µs. It spans at least two disk samples, so that no bucket looks idle by chance.
 const SYNCS: i64 = 500_000;
 
 fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
@@ -348,14 +347,14 @@ fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
             continue;
         }
         let counts = nodes.entry(sample.host.clone()).or_insert_with(|| vec![0; spans]);
-        // What was before the first one belongs to no span.
+        // The first sample is only a baseline.
         let before = known.insert(&sample.host, sample.value).unwrap_or(sample.value);
         counts[((micros(event.time) / width) as usize).min(spans - 1)] += (sample.value - before).max(0.0) as u32;
     }
     (!nodes.is_empty()).then_some(Syncs { width, nodes })
 }
 
-/// What can be gone to: what judges found, and times in which nothing succeeded.
+/// The navigation targets: checker findings and unverified faults.
 fn anomalies(run: &Run<'_>, source: Source<'_>, clock: Clock, reports: &[Report], chosen: &Chosen) -> Vec<Anomaly> {
     let mut found: Vec<Anomaly> = Vec::new();
     for report in reports.iter().filter(|report| report.verdict != Verdict::Valid) {

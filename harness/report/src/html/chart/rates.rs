@@ -1,4 +1,4 @@
-//! How much succeeded when, and how long it took.
+//! Throughput and latency over time.
 
 use std::collections::BTreeMap;
 
@@ -8,22 +8,22 @@ use serde::Serialize;
 use super::axis::Clock;
 use super::source::Source;
 
-/// A curve has at most so many points.
+/// The maximum number of points per curve.
 const MOST: i64 = 400;
 
-/// Which latencies are drawn, per ten thousand; the last is the longest.
+/// The latency quantiles, in parts per 10,000.
 const QUANTILES: [usize; 5] = [5_000, 9_000, 9_900, 9_990, 10_000];
 
-/// Operations by when they ended, in spans of the same length.
+/// Operations bucketed by completion time.
 #[derive(Serialize)]
 pub(super) struct Rates {
-    /// How long a span is, in µs.
+    /// The bucket width in µs.
     width: i64,
-    /// How many ended in each span: ok, fail, info.
+    /// The counts of ok, fail and info per bucket.
     outcomes: [Vec<u32>; 3],
-    /// Latencies of those that succeeded, in µs: median, 90 %, 99 %, 99.9 %, longest; -1 where none did.
+    /// The p50, p90, p99, p99.9 and maximum latencies of successes in µs, or -1 for an empty bucket.
     latencies: [Vec<i64>; 5],
-    /// How many each node has answered that succeeded.
+    /// The successes per responding node and bucket.
     nodes: BTreeMap<Host, Vec<u32>>,
 }
 
@@ -66,7 +66,7 @@ impl Rates {
     }
 }
 
-/// The least round width (1, 2 or 5 and zeros) of which less than so many fit into a length.
+/// The smallest round width (1, 2 or 5 times a power of ten) that fits fewer than `max_buckets` times into `length`.
 pub(super) fn round_width(length: i64, most: i64) -> i64 {
     let mut decade = 1;
     loop {
