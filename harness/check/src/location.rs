@@ -27,7 +27,7 @@ impl Location {
 const RUN_HISTORY: &str = "history.jsonl";
 const RUN_SCENARIO: &str = "scenario.yaml";
 
-/// What a Jepsen store's directory may hold, best first, each perhaps compressed.
+/// The history files of a Jepsen store, in order of preference. Each may be compressed.
 const STORED: [&str; 5] = ["history.edn", "history.json", "history.txt", "jepsen.log", "test.jepsen"];
 
 /// Resolves a path to a history. In a directory, `latest` and `current` are searched too.

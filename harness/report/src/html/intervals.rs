@@ -12,7 +12,7 @@ const LABEL: usize = 150;
 const MIN_STEP: usize = 14;
 const WIDTH: usize = 1000;
 
-/// A lane for each process, a bar for each operation. What overlaps in the picture overlapped in
+/// A lane for each process, a bar for each operation. Bars overlap if their operations overlapped in
 /// time; widths mean nothing.
 pub(super) fn operations(rows: &[&Row], columns: usize) -> Markup {
     let mut processes: Vec<u64> = rows.iter().map(|row| row.process).collect();
