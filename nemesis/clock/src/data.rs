@@ -1,9 +1,8 @@
-//! The page of data that the stub reads: which time to tell. Its layout is the stub's, in
-//! `stub/*.s`; this module is the one place of the arithmetic on our side.
+//! The data page from which the stub reads its clock settings. The layout and arithmetic here must match `stub/*.s`.
 
 pub use duress_deploy_api::clocks::Clock;
 
-/// The true time by a clock, in nanoseconds.
+/// The true value of a clock, in nanoseconds.
 pub(crate) fn now(clock: Clock) -> i64 {
     let id = match clock {
         Clock::Realtime => nix::time::ClockId::CLOCK_REALTIME,
@@ -14,20 +13,20 @@ pub(crate) fn now(clock: Clock) -> i64 {
     now.tv_sec() * 1_000_000_000 + now.tv_nsec()
 }
 
-/// How one clock is told. All times are in nanoseconds.
+/// The skew of one clock. All times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// The true time from which this holds.
+    /// The true time at which the setting took effect.
     pub(crate) base: i64,
-    /// What was told at that time.
+    /// The skewed time at `base`.
     pub(crate) value: i64,
-    /// How much faster than true it runs, as a fraction of 2^32: `-1 << 32` stands still.
+    /// The rate error, as a fraction of 2^32. `-1 << 32` stops the clock.
     pub(crate) rate: i64,
-    /// After how long it flips to `other` and back; zero for never.
+    /// The strobe's period, or zero for no strobe.
     pub(crate) period: i64,
-    /// What is added in odd periods.
+    /// The offset added in odd periods.
     pub(crate) other: i64,
-    /// Whether it is skewed at all.
+    /// Whether the clock is skewed.
     pub(crate) active: bool,
 }
 
@@ -41,11 +40,11 @@ pub(crate) fn clock_of(id: i32) -> Option<Clock> {
     }
 }
 
-/// What a rate of 1 (twice as fast) is in [`Setting::rate`].
+/// The [`Setting::rate`] of a clock that runs twice as fast.
 pub(crate) const ONE: i64 = 1 << 32;
 
 impl Setting {
-    /// What is told at a true time. The same as the stub computes.
+    /// The skewed time at the true time `now`, exactly as the stub computes it.
     pub(crate) fn tell(&self, now: i64) -> i64 {
         if !self.active {
             return now;
@@ -57,7 +56,7 @@ impl Setting {
         told.max(0)
     }
 
-    /// Without the strobe.
+    /// The skewed time without the strobe.
     pub(crate) fn steady(&self, now: i64) -> i64 {
         if !self.active {
             return now;
@@ -68,19 +67,19 @@ impl Setting {
     }
 }
 
-/// Bytes of a setting in the page.
+/// The size of a setting in the page, in bytes.
 const SETTING: usize = 64;
-/// Where the first block of settings is, and how far it is to the next.
+/// The offset of the first block of settings, and the size of a block.
 const BLOCKS: usize = 512;
 const BLOCK: usize = 256;
-/// How many blocks there are. The stub reads the one that the page names; the others are what a
-/// thread may still be reading that was stopped in the middle of the stub, and room for the next.
+/// The number of blocks. One is active. The others hold old settings, which a thread stopped inside the stub may still
+/// read, and space for new ones.
 const COUNT: usize = 14;
-/// Where the reads of each clock are counted.
+/// The offset of the per-clock read counters.
 const READS: usize = 32;
-/// Where the offset of the block in force is.
+/// The offset of the word that points to the active block.
 const CURRENT: usize = 24;
-/// Where what the entries held before is kept: (address, eight bytes) of each.
+/// The offset of the saved vDSO entry points: an address and eight original bytes each.
 const SAVED: usize = 64;
 const MAGIC: u64 = u64::from_le_bytes(*b"duressSD");
 /// Changes whenever the layout of the page or the stub's entry points do.
@@ -90,7 +89,7 @@ const VERSION: u64 = 2;
 #[derive(Clone)]
 pub(crate) struct Page(Vec<u8>);
 
-/// One replaced entry: its address, and its bytes of before.
+/// The address and original bytes of a patched vDSO entry point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Saved {
     pub(crate) address: u64,
@@ -100,7 +99,7 @@ pub(crate) struct Saved {
 impl Page {
     /// Bytes of the page that are used.
     pub(crate) const LENGTH: usize = BLOCKS + BLOCK * COUNT;
-    /// Most entries that can be saved.
+    /// The maximum number of saved entry points.
     pub(crate) const ENTRIES: usize = 4;
 
     pub(crate) fn new(saved: &[Saved]) -> Page {
@@ -116,7 +115,7 @@ impl Page {
         page
     }
 
-    /// A page that was read from a process, if it is one of ours.
+    /// Validates a page read from a process.
     pub(crate) fn from_bytes(bytes: Vec<u8>) -> Option<Page> {
         let page = Page(bytes);
         let fits = page.0.len() == Page::LENGTH
@@ -158,16 +157,15 @@ impl Page {
         })
     }
 
-    /// Where a block is that is neither in force nor `in_use` (asked of places in the page), and
-    /// its bytes with these settings. Writing them, and then the place at [`Page::CURRENT`], puts
-    /// the settings in force.
+    /// Picks a block that is neither active nor `in_use`, which takes a range of page offsets. Returns its offset and
+    /// the encoded settings. To activate them, write the bytes and then store the offset at [`Page::CURRENT`].
     pub(crate) fn next_block(
         &self,
         settings: &[Setting; 3],
         in_use: impl Fn(std::ops::Range<usize>) -> bool,
     ) -> Option<(usize, Vec<u8>)> {
         let current = (self.get(CURRENT) as usize - BLOCKS) / BLOCK;
-        // The one longest out of force comes first.
+        // Prefer the least recently active block.
         let mut places = (1..COUNT).map(|after| BLOCKS + (current + after) % COUNT * BLOCK);
         let at = places.find(|place| !in_use(*place..place + BLOCK))?;
         let mut block = Page(vec![0; SETTING * 3]);
@@ -181,7 +179,7 @@ impl Page {
         Some((at, block.0))
     }
 
-    /// Where the offset of the block in force is.
+    /// The offset of the word that points to the active block.
     pub(crate) const CURRENT: usize = CURRENT;
     /// The offset of the read counters, one word per clock.
     pub(crate) const READS: usize = READS;

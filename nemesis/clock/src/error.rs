@@ -1,4 +1,4 @@
-//! What can go wrong, and what to do about it.
+//! The errors of clock faults.
 
 use nix::errno::Errno;
 use thiserror::Error;
@@ -9,30 +9,30 @@ pub enum ClockError {
     /// There is no such process, or it ended meanwhile.
     #[error("there is no process {0}, or it is gone")]
     Gone(i32),
-    /// The kernel doesn't let us trace it.
+    /// The kernel does not permit tracing the process.
     #[error(
         "not allowed to trace process {0}: it must be a child of ours, or ours and \
          /proc/sys/kernel/yama/ptrace_scope be 0, or we be root"
     )]
     NotAllowed(i32),
-    /// Somebody else traces it: a debugger, strace.
+    /// The process already has a tracer, such as a debugger or strace.
     #[error("process {0} is being traced by another program, such as a debugger, strace or a Duress run")]
     Traced(i32),
-    /// Its vDSO is not what we know how to patch.
+    /// The process's vDSO cannot be patched.
     #[error("the vDSO of process {pid} can't be patched: {reason}")]
     Vdso {
         /// The process.
         pid: i32,
-        /// What is the matter with it.
+        /// The reason.
         reason: String,
     },
-    /// A thread stayed in the bytes to be replaced, however often we looked.
+    /// A thread did not leave the code to be patched.
     #[error("a thread of process {0} would not leave the clock functions")]
     Busy(i32),
-    /// Something that would make a monotonic clock run backwards.
+    /// The change would make a monotonic clock run backwards.
     #[error("{0} must never run backwards: {1} would make it")]
     Backwards(crate::Clock, &'static str),
-    /// A number that makes no sense.
+    /// A parameter is out of range.
     #[error("{0}")]
     Range(String),
     /// The supervisor of a host's clocks failed, or reported an error.
@@ -41,11 +41,11 @@ pub enum ClockError {
     /// The kernel refused a step.
     #[error("can't {step} of process {pid}: {source}")]
     Kernel {
-        /// What was being done.
+        /// The operation that failed.
         step: &'static str,
         /// The process.
         pid: i32,
-        /// Why not.
+        /// The kernel's error.
         source: Errno,
     },
 }
@@ -60,7 +60,7 @@ impl ClockError {
         }
     }
 
-    /// As [`ClockError::io`], of opening a file of the process.
+    /// Like [`ClockError::io`], for opening a file in `/proc/PID`: a missing file means that the process is gone.
     pub(crate) fn file(step: &'static str, pid: i32, source: &std::io::Error) -> ClockError {
         match source.kind() {
             std::io::ErrorKind::NotFound => ClockError::Gone(pid),

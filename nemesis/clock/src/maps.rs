@@ -1,4 +1,4 @@
-//! Which parts of a process's address space are taken.
+//! Reads a process's memory map and finds free address ranges.
 
 use std::{fs, io};
 
@@ -36,11 +36,9 @@ fn parse(text: &str) -> io::Result<Vec<Mapping>> {
     Ok(mappings.collect())
 }
 
-/// Free places of `length` bytes within `reach` of `near`, the nearest first. The kernel may
-/// still refuse one of them.
+/// Free addresses for `length` bytes within `reach` of `near`, nearest first. The kernel may still refuse any of them.
 pub(crate) fn gaps(maps: &[Mapping], near: u64, length: u64, reach: u64) -> Vec<u64> {
-    // Below the stack there must be room for it to grow, so places right after a mapping are
-    // better than right before one.
+    // Prefer addresses just after a mapping to those just before one, because the stack grows downwards.
     let mut places = Vec::new();
     for (number, mapping) in maps.iter().enumerate() {
         let next = maps.get(number + 1).map_or(mapping.end.saturating_add(16 * length), |next| next.start);
@@ -59,7 +57,7 @@ pub(crate) fn gaps(maps: &[Mapping], near: u64, length: u64, reach: u64) -> Vec<
 mod tests {
     use super::*;
 
-    /// Programs have 48 bits of addresses on aarch64, and 47 on x86-64, where a page of the kernel's is listed, too.
+    /// User addresses have 48 bits on AArch64 and 47 on x86-64, whose map also lists a kernel page.
     #[test]
     fn there_is_room_at_any_height() {
         let lines = "ffffb081b000-ffffb081c000 r-xp 00000000 00:00 0 [vdso]\n\

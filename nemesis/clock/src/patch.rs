@@ -11,7 +11,7 @@ use crate::procfs::parent;
 use crate::tracee::{Stopped, system_call_instruction};
 use crate::{ClockError, stub, vdso};
 
-/// What a process is told whose clock functions are replaced or not, by the page that they read.
+/// Computes a process's clock state from its data page and whether its vDSO is patched.
 pub(crate) fn state(replaced: bool, page: Option<&Page>) -> State {
     let settings = page.filter(|_| replaced).map(Page::settings).unwrap_or_default();
     let reading = |clock: Clock| {
@@ -29,16 +29,16 @@ pub(crate) fn state(replaced: bool, page: Option<&Page>) -> State {
     State { replaced, clocks: Clock::ALL.map(reading) }
 }
 
-/// No offset is larger: 30 years.
+/// The maximum offset: 30 years.
 const MAX_OFFSET: i64 = 30 * 365 * 86_400 * 1_000_000_000;
-/// No clock runs faster than a thousand times true.
+/// The maximum rate error: a thousand times the true rate.
 const MAX_PPM: f64 = 1e9;
 
-/// Changes what a process is told. Threads that are about to enter or leave a clock function are
-/// let out of it first; all stand still for well under a millisecond.
+/// Applies changes to a process's clocks. Threads are first stepped out of the code being patched. The process is
+/// stopped for well under a millisecond.
 ///
 /// # Errors
-/// See [`ClockError`]. An error before the first byte was written leaves the process as it was.
+/// See [`ClockError`]. An error before the first write leaves the process unchanged.
 pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<State, ClockError> {
     for (clock, change) in changes {
         validate(*clock, change)?;
@@ -47,7 +47,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<State, ClockError> 
     let place = Place::find(pid, |address, length| stopped.read(address, length))?;
     let vdso = place.vdso.clone();
     let entries = place.entries;
-    // A thread in the midst of a true function would tell the true time after others were told less.
+    // A thread still inside an original function could return a later time than subsequent skewed reads.
     let ascending = !place.replaced && changes.iter().any(|(clock, _)| clock.ascends());
     stopped.clear(&|ip| {
         let in_jump = entries.iter().flatten().any(|entry| ip > *entry && ip < entry + stub::JUMP);
@@ -65,7 +65,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<State, ClockError> 
     for (clock, change) in changes {
         settings[*clock as usize] = changed(settings[*clock as usize], *clock, *change, data::now(*clock));
     }
-    // Threads that were stopped in the middle of the stub go on with the settings they have begun with.
+    // Threads stopped inside the stub finish with the settings that they started with.
     let reading = stopped.pointers(|ip| ip.wrapping_sub(pages.code) < stub::PAGE);
     let in_use = |place: std::ops::Range<usize>| {
         reading.iter().any(|pointer| place.contains(&(pointer.wrapping_sub(pages.data) as usize)))
@@ -89,7 +89,7 @@ pub fn skew(pid: i32, changes: &[(Clock, Change)]) -> Result<State, ClockError> 
     Ok(state(wanted, Some(&page)))
 }
 
-/// What a process is told at the moment. It isn't stopped for that.
+/// Reads a process's clocks without stopping it.
 ///
 /// # Errors
 /// See [`ClockError`].
@@ -105,8 +105,7 @@ pub fn read(pid: i32) -> Result<State, ClockError> {
     Ok(state(place.replaced, page.as_ref()))
 }
 
-/// A process and all that descend from it, in the order of their ids. Children that outlived
-/// their parent are no longer known as its.
+/// The sorted PIDs of a process and its descendants. Reparented orphans are not found.
 pub fn family(pid: i32) -> Vec<i32> {
     let all: Vec<(i32, i32)> = fs::read_dir("/proc")
         .into_iter()
@@ -164,7 +163,7 @@ pub(crate) fn changed(setting: Setting, clock: Clock, change: Change, now: i64) 
     }
 }
 
-/// Our two pages in a process.
+/// The addresses of the stub's code and data pages in a process.
 #[derive(Clone, Copy, Debug)]
 struct Pages {
     code: u64,
@@ -181,14 +180,14 @@ impl Pages {
     }
 }
 
-/// A process's vDSO and what we have done to it.
+/// A process's vDSO and the state of its patch.
 pub(crate) struct Place {
     maps: Vec<Mapping>,
     vdso: Range,
     image: Vec<u8>,
     /// The addresses of the functions.
     pub(crate) entries: [Option<u64>; 3],
-    /// Ours, if they are there already.
+    /// The stub's pages, if already mapped.
     pages: Option<Pages>,
     /// Whether the functions are replaced.
     pub(crate) replaced: bool,
@@ -240,7 +239,7 @@ impl Place {
     }
 }
 
-/// Maps our pages into the process and fills them; nothing jumps to them yet.
+/// Maps and fills the stub's pages, without redirecting the vDSO yet.
 fn map(stopped: &mut Stopped, pid: i32, place: &Place) -> Result<Pages, ClockError> {
     let wrong = |reason: &str| ClockError::Vdso { pid, reason: reason.into() };
     let call = system_call_instruction(&place.image).ok_or_else(|| wrong("it makes no system calls"))?;
@@ -248,7 +247,7 @@ fn map(stopped: &mut Stopped, pid: i32, place: &Place) -> Result<Pages, ClockErr
     let granule = page_size().max(stub::PAGE);
     let mut refused = 0;
     for code in place.gaps(2 * granule).into_iter().take(64) {
-        // One mapping, writable and not executable for now: few things forbid that.
+        // Start with a writable, non-executable mapping, which security policies rarely forbid.
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
         let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
         let got = stopped.system_call(call, libc::SYS_mmap, [code, 2 * granule, access, flags as u64, u64::MAX, 0])?;
@@ -271,7 +270,7 @@ fn map(stopped: &mut Stopped, pid: i32, place: &Place) -> Result<Pages, ClockErr
         let access = (libc::PROT_READ | libc::PROT_EXEC) as u64;
         let protected = if granule == stub::PAGE { stub::PAGE } else { 0 };
         let got = match protected {
-            // Larger pages hold code and data at once.
+            // With larger pages, the code and data share one page.
             0 => {
                 let access = access | libc::PROT_WRITE as u64;
                 stopped.system_call(call, libc::SYS_mprotect, [code, granule, access, 0, 0, 0])?

@@ -1,5 +1,4 @@
-//! The code that is put into other processes, and the jumps to it. The code itself is in `stub/`,
-//! one file for each architecture.
+//! The stub that is injected into processes, and the jumps to it. `stub/` has its source for each architecture.
 #![expect(unsafe_code, reason = "the stub's bytes are named by symbols of the assembler")]
 
 #[cfg(target_arch = "x86_64")]
@@ -17,7 +16,7 @@ unsafe extern "C" {
     static duress_stub_end: u8;
 }
 
-/// What the stub begins with.
+/// The first bytes of the stub.
 pub(crate) const MAGIC: &[u8; 8] = b"duressSK";
 /// The fourth argument of the stub's own system calls. The assembly files have the same constant.
 pub(crate) const COOKIE: u32 = 0x6475_7273;
@@ -51,7 +50,7 @@ pub(crate) fn code() -> &'static [u8] {
     unsafe { std::slice::from_raw_parts(start, length) }
 }
 
-/// Where in the stub the replacements of [`crate::vdso::FUNCTIONS`] are.
+/// The offsets in the stub of the replacements for [`crate::vdso::FUNCTIONS`].
 pub(crate) fn entries() -> [u64; 3] {
     let start = address(&raw const duress_stub_start);
     let offset = |symbol| (address(symbol) - start) as u64;
@@ -66,7 +65,7 @@ fn address(symbol: *const u8) -> usize {
     symbol as usize
 }
 
-/// The first eight bytes of an entry that jumps to `to`; all but the jump stay as they are.
+/// Patches a jump to `to` into the first eight bytes of an entry point.
 pub(crate) fn jump(from: u64, to: u64, before: [u8; 8]) -> [u8; 8] {
     let mut bytes = before;
     #[cfg(target_arch = "x86_64")]
@@ -83,7 +82,7 @@ pub(crate) fn jump(from: u64, to: u64, before: [u8; 8]) -> [u8; 8] {
     bytes
 }
 
-/// Where an entry that begins with a jump jumps to.
+/// The target of the jump at the start of an entry point, if there is one.
 pub(crate) fn target(from: u64, bytes: [u8; 8]) -> Option<u64> {
     #[cfg(target_arch = "x86_64")]
     {
@@ -123,8 +122,7 @@ mod tests {
         assert!(entries().iter().all(|at| *at as usize <= code().len()));
     }
 
-    /// Runs the stub by itself, as this architecture's or another's program, against the
-    /// arithmetic of [`Setting`].
+    /// Runs a native or emulated build of the stub, and compares its results with the arithmetic of [`Setting`].
     fn tells_what_it_should(compiler: &[&str], assembly: &str, runner: &[&str]) {
         let folder = tempfile::tempdir().expect("a folder");
         let here = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -170,7 +168,7 @@ mod tests {
                 let n: Vec<i64> = line.split(' ').map(|n| n.parse().expect("a number")).collect();
                 let setting = settings[if n[0] > 2 { 0 } else { n[0] as usize }];
                 let (before, after) = (setting.tell(n[1]), setting.tell(n[3]));
-                // Whole microseconds of true time are whole microseconds of a fast clock's time.
+                // A fast clock magnifies the error from rounding the true time to microseconds.
                 let microsecond = 2_001 + setting.rate.max(0) / (ONE / 1_000);
                 let rough = [0, 0, 0, microsecond, 1_000_000_000][n[0] as usize];
                 // A strobe may flip in between.
@@ -189,7 +187,7 @@ mod tests {
         tells_what_it_should(&["cc"], "src/stub/x86_64.s", &[]);
     }
 
-    /// The other architecture's stub, where a cross compiler and an emulator are there.
+    /// Needs a cross compiler and an emulator.
     #[duress_testkit::requires("aarch64-linux-gnu-gcc", "qemu-aarch64")]
     #[test]
     fn the_stub_of_aarch64_tells_what_it_should() {

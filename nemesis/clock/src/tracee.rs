@@ -1,9 +1,7 @@
-//! Stopping all threads of a process for a moment, reading and writing its memory meanwhile, and
-//! having it make a system call.
+//! Briefly stops all threads of a process, to access its memory and inject system calls.
 //!
-//! Everything here must happen on one thread, and nobody else in this program may wait for the
-//! process meanwhile: the kernel reports a traced process's stops to whoever waits for it first.
-//! `duress` therefore skews clocks in a process of its own.
+//! All calls must come from one thread, and no other code in this program may wait for the process meanwhile, because
+//! the kernel reports a ptrace stop to the first waiter. `duress` therefore skews clocks from a separate process.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -19,22 +17,22 @@ use nix::unistd::Pid;
 use crate::procfs::is_dead;
 use crate::{ClockError, stub};
 
-/// No more instructions than this are stepped over: what is in a vDSO is shorter.
+/// The limit on single steps. Every vDSO function is shorter.
 const STEPS: usize = 20_000;
-/// So often a thread is asked at once whether it stands still, and from then on after a pause.
+/// How often a thread is polled without sleeping, and the sleep between later polls.
 const EAGER: u32 = 100;
 const PAUSE: Duration = Duration::from_micros(50);
 
-/// A process whose threads all stand still. Dropping it lets them go on.
+/// A process whose threads are all stopped. Dropping it resumes them.
 pub(crate) struct Stopped {
     pid: i32,
-    /// Each thread, and the signal that it was about to get.
+    /// Each thread and its intercepted signal, if any.
     threads: BTreeMap<i32, Option<Signal>>,
     memory: File,
 }
 
 impl Stopped {
-    /// Stops every thread, also those that are born meanwhile.
+    /// Stops every thread, including those created meanwhile.
     pub(crate) fn stop(pid: i32) -> Result<Stopped, ClockError> {
         let memory = OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem"));
         let memory = memory.map_err(|e| ClockError::file("open the memory", pid, &e))?;
@@ -42,7 +40,7 @@ impl Stopped {
         loop {
             let mut new = stopped.list()?;
             new.retain(|thread| !stopped.threads.contains_key(thread));
-            // All are told to stop before the first is waited for: each takes its turn to notice.
+            // Interrupt all threads before waiting for any, so that their scheduling delays overlap.
             let mut told = Vec::new();
             for thread in new {
                 if stopped.seize(thread)? {
@@ -64,12 +62,12 @@ impl Stopped {
         Ok(entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect())
     }
 
-    /// Tells a thread to stop. Returns whether it will.
+    /// Attaches to a thread and interrupts it. Returns whether it will stop.
     fn seize(&mut self, thread: i32) -> Result<bool, ClockError> {
         let id = Pid::from_raw(thread);
         match ptrace::seize(id, ptrace::Options::empty()) {
             Ok(()) => {}
-            // Gone, or as good as gone.
+            // The thread has exited or is exiting.
             Err(Errno::ESRCH) => return Ok(false),
             Err(_) if is_dead(self.pid, thread) => return Ok(false),
             Err(e) => return Err(ClockError::kernel("trace a thread", self.pid, e)),
@@ -78,10 +76,10 @@ impl Stopped {
         Ok(ptrace::interrupt(id).is_ok())
     }
 
-    /// Waits until a thread stands still that was told to. Returns whether it is still there.
+    /// Waits for a thread to stop. Returns `false` if it has exited.
     fn halted(&mut self, thread: i32) -> Result<bool, ClockError> {
         match self.wait(thread) {
-            // It stays among the threads, to be let go after the others.
+            // Keep the dead leader in the table, to be released after the other threads.
             Ok(WaitStatus::StillAlive) => return Ok(false),
             Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(Errno::ESRCH | Errno::ECHILD) => {
                 self.threads.remove(&thread);
@@ -94,8 +92,8 @@ impl Stopped {
         Ok(true)
     }
 
-    /// What a thread has to tell next. Of the first thread's death the kernel tells only when all others were waited for,
-    /// so a wait for that one might never end: it is asked again and again, and `StillAlive` means that it is dead.
+    /// Waits for a thread's next status. The leader's death is reported only after all other threads are reaped, so a
+    /// blocking wait could hang. The leader is polled instead, and `StillAlive` means that it is dead.
     fn wait(&self, thread: i32) -> nix::Result<WaitStatus> {
         let id = Pid::from_raw(thread);
         if thread != self.pid {
@@ -103,7 +101,7 @@ impl Stopped {
         }
         let mut looks = 0_u32;
         loop {
-            // Before it is asked: who was dead then and has nothing to tell, will not have.
+            // Check this before `waitpid`: a thread that was already dead and has no status never will.
             let dead = looks >= EAGER && is_dead(self.pid, thread);
             match waitpid(id, Some(WaitPidFlag::__WALL | WaitPidFlag::WNOHANG)) {
                 Ok(WaitStatus::StillAlive) if !dead && looks < EAGER => std::thread::yield_now(),
@@ -114,19 +112,19 @@ impl Stopped {
         }
     }
 
-    /// Keeps a signal that a thread was about to get for when it goes on.
+    /// Saves an intercepted signal for delivery when the thread resumes.
     fn keep(&mut self, thread: i32, signal: Signal) {
         let kept = self.threads.entry(thread).or_default();
         if kept.is_none() {
             *kept = Some(signal);
         } else {
-            // One can be handed over when a thread goes on; more are sent again.
+            // Resuming delivers only one signal, so resend any others.
             let _ = nix::sys::signal::kill(Pid::from_raw(thread), signal);
         }
     }
 
-    /// Lets each thread that is at an address that `disturbs` go on until it is at another, one
-    /// instruction at a time; all others stand still meanwhile.
+    /// Single-steps each thread until its instruction pointer no longer satisfies `is_unsafe`. The other threads stay
+    /// stopped.
     pub(crate) fn clear(&mut self, disturbs: &dyn Fn(u64) -> bool) -> Result<(), ClockError> {
         for thread in self.threads.keys().copied().collect::<Vec<_>>() {
             let mut steps = 0;
@@ -145,8 +143,7 @@ impl Stopped {
         Ok(())
     }
 
-    /// Lets a thread carry out one instruction, or keeps a signal that comes first. Returns
-    /// whether it is still there.
+    /// Single-steps a thread, or saves a signal that arrives first. Returns `false` if the thread has exited.
     fn step(&mut self, thread: i32) -> Result<bool, ClockError> {
         match ptrace::step(Pid::from_raw(thread), None) {
             Ok(()) | Err(Errno::ESRCH) => self.halted(thread),
@@ -154,8 +151,7 @@ impl Stopped {
         }
     }
 
-    /// Of each thread at an address that is `of_interest`: where the stub's pointer to what it
-    /// reads points.
+    /// The stub's settings pointer in each thread whose instruction pointer satisfies `in_stub`.
     pub(crate) fn pointers(&self, of_interest: impl Fn(u64) -> bool) -> Vec<u64> {
         let registers = self.threads.keys().filter_map(|thread| ptrace::getregs(Pid::from_raw(*thread)).ok());
         registers.filter(|registers| of_interest(instruction(registers))).map(|registers| pointer(&registers)).collect()
@@ -167,13 +163,13 @@ impl Stopped {
         Ok(bytes)
     }
 
-    /// Writes, also where the process itself can't.
+    /// Writes to the process's memory, even if it is read-only.
     pub(crate) fn write(&self, address: u64, bytes: &[u8]) -> Result<(), ClockError> {
         self.memory.write_all_at(bytes, address).map_err(|e| ClockError::io("write the memory", self.pid, &e))
     }
 
-    /// Has one thread make a system call, by the instruction at `at`. Its registers are as before
-    /// afterwards; an interrupted system call of its own is begun again as after a signal.
+    /// Makes one thread execute a system call through the instruction at `at`, then restores its registers. If the
+    /// thread was in a system call, that restarts as after a signal.
     pub(crate) fn system_call(&mut self, at: u64, number: i64, arguments: [u64; 6]) -> Result<i64, ClockError> {
         let pid = self.pid;
         let failed = |step: &'static str| move |e| ClockError::kernel(step, pid, e);
@@ -204,7 +200,7 @@ impl Drop for Stopped {
         let first = self.threads.get_key_value(&self.pid);
         for (thread, signal) in self.threads.iter().filter(|(thread, _)| **thread != self.pid).chain(first) {
             let detach = || ptrace::detach(Pid::from_raw(*thread), *signal);
-            // One that doesn't stand still is about to, or dies. Until that is waited for, its parent can't learn of it.
+            // Detaching fails if the thread has yet to stop or is dying. Wait for it, or its parent is never notified.
             if detach().is_err() && self.wait(*thread).is_ok() {
                 let _ = detach();
             }
@@ -217,13 +213,13 @@ fn instruction(registers: &libc::user_regs_struct) -> u64 {
     registers.rip
 }
 
-/// The register in which the stub keeps where it reads.
+/// The register that holds the stub's settings pointer.
 #[cfg(target_arch = "x86_64")]
 fn pointer(registers: &libc::user_regs_struct) -> u64 {
     registers.r8
 }
 
-/// The register in which the stub keeps where it reads.
+/// The register that holds the stub's settings pointer.
 #[cfg(target_arch = "aarch64")]
 fn pointer(registers: &libc::user_regs_struct) -> u64 {
     registers.regs[11]
@@ -238,7 +234,7 @@ fn returned(registers: &libc::user_regs_struct) -> i64 {
 fn call(registers: &mut libc::user_regs_struct, at: u64, number: i64, arguments: [u64; 6]) {
     registers.rip = at;
     registers.rax = number as u64;
-    // No system call of the thread's own is under way as long as these registers hold.
+    // Keep the kernel from restarting the thread's own system call with these registers.
     registers.orig_rax = u64::MAX;
     [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9] = arguments;
 }
@@ -260,7 +256,7 @@ fn call(registers: &mut libc::user_regs_struct, at: u64, number: i64, arguments:
     registers.regs[..6].copy_from_slice(&arguments);
 }
 
-/// Where in an image there is an instruction that enters the kernel.
+/// The offset of a system call instruction in an image.
 pub(crate) fn system_call_instruction(image: &[u8]) -> Option<usize> {
     let step = if cfg!(target_arch = "aarch64") { 4 } else { 1 };
     let mut windows = image.windows(stub::SYSCALL.len()).enumerate().step_by(step);

@@ -1,4 +1,4 @@
-//! The functions in a vDSO: an ELF image in a process's memory, read with suspicion.
+//! Finds the clock functions in a vDSO. The image comes from another process's memory and is untrusted.
 
 use object::elf::{self, FileHeader64, HashHeader, Sym64};
 use object::read::elf::{Dyn as _, FileHeader as _, ProgramHeader as _, Sym as _};

@@ -1,4 +1,4 @@
-//! Looking at a process's clocks for a while.
+//! Samples a process's clocks over time.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -7,11 +7,11 @@ pub use duress_deploy_api::clocks::Watch;
 
 use crate::{ClockError, State, read};
 
-/// How often is looked.
+/// The interval between samples.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// Watches a process's clocks until `enough` has been seen, or for so long. The process isn't
-/// stopped for that, and need not be a child.
+/// Samples a process's clocks until `is_done` accepts the samples or `timeout` has passed. The process is not stopped,
+/// and need not be a child.
 ///
 /// # Errors
 /// See [`ClockError`].
@@ -19,7 +19,7 @@ pub fn watch(pid: i32, within: Duration, enough: impl Fn(&Watch) -> bool) -> Res
     sample(|| read(pid), within, enough)
 }
 
-/// Calls `read` repeatedly until `enough` accepts the samples or `within` has passed.
+/// Calls `read` repeatedly until `is_done` accepts the samples or `timeout` has passed.
 pub(crate) fn sample(
     read: impl Fn() -> Result<State, ClockError>,
     within: Duration,

@@ -1,6 +1,5 @@
-//! What a disk of ours costs: small synced appends, as a node's log makes them, and large reads,
-//! on it and on the plain directory beside it. The plain one really syncs, ours only pretends to
-//! be a disk; `/dev/shm` is the plain one without that.
+//! Measures the FUSE disk's overhead for small synced appends and large reads. The baselines are a plain directory,
+//! which really syncs, and `/dev/shm`, which like the FUSE disk does not.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -37,7 +36,7 @@ fn main() {
     criterion.final_summary();
 }
 
-/// 200 bytes written into room made ahead, and synced.
+/// Writes and syncs 200 bytes in a preallocated file.
 fn appends(criterion: &mut Criterion, name: &str, directory: &Path) {
     const ROOM: u64 = 8 << 20;
     let path = directory.join("log");
@@ -52,7 +51,7 @@ fn appends(criterion: &mut Criterion, name: &str, directory: &Path) {
     });
 }
 
-/// A file of 8 MiB read whole.
+/// Reads a whole 8 MiB file.
 fn reads(criterion: &mut Criterion, name: &str, directory: &Path) {
     let path = directory.join("log");
     let mut group = criterion.benchmark_group("read");

@@ -1,9 +1,8 @@
-//! The backing directory: what is durable, and only that.
+//! The backing directory, which holds exactly the durable state.
 //!
-//! The directory itself looks at every moment as a power loss would leave it. A file that has no
-//! durable name needs a place as well, so there is a second directory beside it of *objects*: one
-//! file for each inode, named by its number, of which the names in the backing directory are hard
-//! links. Both are reached by descriptors, since a file system gets mounted over the first.
+//! The directory always looks as a power loss would leave it. Files without a durable name need storage too, so a
+//! sibling directory holds *objects*: one file per inode, named by its number. Names in the backing directory are hard
+//! links to objects. Both directories are accessed through descriptors, because the FUSE mount covers the first.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -22,21 +21,21 @@ use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 
 use crate::DiskError;
 
-/// A name that objects don't have, for a link on its way to where it replaces another.
+/// The temporary name of a link that is about to replace another. It cannot collide with an object.
 const COMING: &str = "coming";
 
-/// The backing directory and the objects beside it. Paths are relative to the directory.
+/// The backing directory and its object store. Paths are relative to the backing directory.
 #[derive(Debug)]
 pub(crate) struct Backing {
     root: OwnedFd,
     objects: OwnedFd,
-    /// Where the objects are.
+    /// The path of the object store.
     place: PathBuf,
 }
 
 impl Backing {
-    /// Opens the directory and makes an empty one for the objects. What an earlier life left there
-    /// is removed: it had no name that was durable.
+    /// Opens the directory and creates an empty object store. Objects left by an earlier mount are removed, which loses
+    /// only files without a durable name.
     pub(crate) fn open(directory: &Path) -> Result<Backing, DiskError> {
         let mut name = directory.file_name().unwrap_or(OsStr::new("data")).to_owned();
         name.push(".objects");
@@ -66,12 +65,12 @@ impl Backing {
         openat(&self.objects, object(inode).as_str(), OFlag::O_RDWR | OFlag::O_CLOEXEC, Mode::empty()).map(File::from)
     }
 
-    /// Opens a file in the directory, to read it.
+    /// Opens a file in the backing directory for reading.
     pub(crate) fn shown(&self, path: &Path) -> nix::Result<File> {
         openat(&self.root, path, OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty()).map(File::from)
     }
 
-    /// Makes an object of a file that is in the directory.
+    /// Links an existing file into the object store.
     pub(crate) fn adopt(&self, inode: u64, path: &Path) -> nix::Result<()> {
         linkat(&self.root, path, &self.objects, object(inode).as_str(), AtFlags::empty())
     }
@@ -81,7 +80,7 @@ impl Backing {
         unlinkat(&self.objects, object(inode).as_str(), UnlinkatFlags::NoRemoveDir)
     }
 
-    /// Gives an object a name in the directory, instead of whatever file has it.
+    /// Links an object into the backing directory, atomically replacing any file at `path`.
     pub(crate) fn show(&self, inode: u64, path: &Path) -> nix::Result<()> {
         match unlinkat(&self.objects, COMING, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => {}
@@ -97,7 +96,7 @@ impl Backing {
         self.permit_directory(path, mode)
     }
 
-    /// Sets a directory's permissions, but never so that its owner can't use it.
+    /// Sets a directory's mode, always keeping full access for its owner.
     pub(crate) fn permit_directory(&self, path: &Path, mode: u32) -> nix::Result<()> {
         let mode = Mode::from_bits_truncate(mode) | Mode::S_IRWXU;
         fchmodat(&self.root, &Path::new(".").join(path), mode, FchmodatFlags::FollowSymlink)
@@ -113,13 +112,13 @@ impl Backing {
         symlinkat(target, &self.root, path)
     }
 
-    /// Removes a name from the directory, of a directory with all that is in it.
+    /// Removes a path from the backing directory, recursively.
     pub(crate) fn hide(&self, path: &Path) -> nix::Result<()> {
         let mut waiting = vec![path.to_path_buf()];
         let mut directories = Vec::new();
         while let Some(path) = waiting.pop() {
             match unlinkat(&self.root, &path, UnlinkatFlags::NoRemoveDir) {
-                // EPERM is what POSIX says of directories, EISDIR what Linux does.
+                // Unlinking a directory gives EPERM in POSIX and EISDIR on Linux.
                 Err(Errno::EISDIR | Errno::EPERM) => {
                     for name in self.names(&path)? {
                         waiting.push(path.join(name));
@@ -146,18 +145,18 @@ impl Backing {
         Ok(names)
     }
 
-    /// How much room there is.
+    /// The space statistics of the underlying file system.
     pub(crate) fn room(&self) -> nix::Result<Statvfs> {
         fstatvfs(&self.root)
     }
 
-    /// Removes the objects. Those with a name in the directory stay there under it.
+    /// Removes the object store. Files with a durable name remain.
     pub(crate) fn close(self) -> io::Result<()> {
         fs::remove_dir_all(&self.place)
     }
 }
 
-/// Sets an object's permissions, but never so that its owner can't use it.
+/// Sets an object's mode, always keeping read and write access for its owner.
 pub(crate) fn permit(object: &File, mode: u32) -> io::Result<()> {
     object.set_permissions(fs::Permissions::from_mode(mode & 0o777 | 0o600))
 }

@@ -1,4 +1,4 @@
-//! What is in one file: what is durable of it, and what was written over that since.
+//! The content of one file: its durable data and the unsynced writes on top.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +10,7 @@ use nix::fcntl::{FallocateFlags, fallocate};
 
 use crate::overlay::Overlay;
 
-/// Disks write this many bytes whole or not at all.
+/// The unit of atomic disk writes, in bytes.
 pub(crate) const SECTOR: u64 = 512;
 
 /// The kernel writes data back in pages of this many bytes.
@@ -19,18 +19,17 @@ pub(crate) const PAGE: u64 = 4096;
 /// A file keeps at most this many unsynced holes. Beyond that they become durable.
 const MAX_HOLES: usize = 1024;
 
-/// No file may be longer, in bytes.
+/// The maximum file length, in bytes.
 pub(crate) const MAX_LENGTH: u64 = 1 << 40;
 
-/// The content of a file. What is durable is in an object, a file of the backing directory that
-/// the callers hand in.
+/// The content of a file. The durable data is in an object of the backing store, which callers pass in.
 #[derive(Debug, Default)]
 pub(crate) struct Content {
     /// The length that programs see.
     size: u64,
-    /// The length of what is durable.
+    /// The durable length.
     durable: u64,
-    /// So much of what is durable has not been cut off since.
+    /// The length of the durable prefix that no unsynced truncation has removed.
     base: u64,
     /// The length that the latest unsynced truncation or allocation set; zero if there is none.
     allocated: u64,
@@ -38,13 +37,12 @@ pub(crate) struct Content {
     holes: Vec<Range<u64>>,
     /// Written, not synced.
     dirty: Overlay,
-    /// A sync of it failed. Programs still see it, but no later sync tries again: Linux takes such
-    /// pages for clean.
+    /// Data whose sync failed. It stays readable but is never retried, because Linux marks such pages clean.
     stale: Overlay,
 }
 
 impl Content {
-    /// A file that is durable as it is.
+    /// A file without unsynced changes.
     pub(crate) fn durable(length: u64) -> Content {
         Content { size: length, durable: length, base: length, ..Content::default() }
     }
@@ -54,7 +52,7 @@ impl Content {
         self.size
     }
 
-    /// The length of what is durable.
+    /// The durable length.
     pub(crate) fn durable_size(&self) -> u64 {
         self.durable
     }
@@ -64,7 +62,7 @@ impl Content {
         self.dirty.bytes() + self.stale.bytes()
     }
 
-    /// Whether a sync would change what is durable.
+    /// Whether a sync would change the durable state.
     pub(crate) fn is_dirty(&self) -> bool {
         self.dirty.bytes() > 0 || self.is_resized() || !self.holes.is_empty()
     }
@@ -99,7 +97,7 @@ impl Content {
         }
     }
 
-    /// Cuts the file off, or fills it up with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub(crate) fn truncate(&mut self, size: u64) {
         self.dirty.cut(size, u64::MAX);
         self.stale.cut(size, u64::MAX);
@@ -158,7 +156,7 @@ impl Content {
         Ok(kept.iter().map(|range| range.end - range.start).sum())
     }
 
-    /// Makes it durable, but for what an earlier sync failed to.
+    /// Makes the content durable, except for data whose earlier sync failed.
     pub(crate) fn sync(&mut self, object: &File) -> io::Result<()> {
         self.commit_length(object)?;
         for (offset, data) in self.dirty.ranges() {
@@ -173,7 +171,7 @@ impl Content {
         Ok(())
     }
 
-    /// Makes all of it durable.
+    /// Makes all content durable, including data whose sync failed.
     pub(crate) fn write_back(&mut self, object: &File) -> io::Result<()> {
         let mut all = std::mem::take(&mut self.stale);
         for (offset, data) in self.dirty.ranges() {
@@ -183,23 +181,22 @@ impl Content {
         self.sync(object)
     }
 
-    /// A sync fails: what it should have made durable stays as it is, and is not tried again.
+    /// Records a failed sync: the dirty data stays readable, and later syncs skip it.
     pub(crate) fn fail_sync(&mut self) {
         for (offset, data) in std::mem::take(&mut self.dirty).ranges() {
             self.stale.write(offset, data);
         }
     }
 
-    /// Forgets what is not durable. Returns how many bytes are lost.
+    /// Discards unsynced changes. Returns the number of bytes lost.
     pub(crate) fn forget(&mut self) -> u64 {
         let lost = self.unsynced();
         *self = Content::durable(self.durable);
         lost
     }
 
-    /// Forgets what is not durable but some sectors of a write, at least one if it has more than
-    /// one, and never all of those. Returns how many bytes are lost and how many of the write are
-    /// not.
+    /// Discards unsynced changes, except for some sectors of one write. If that write spans several sectors, at least
+    /// one survives and at least one is lost. Returns the numbers of bytes lost and preserved.
     pub(crate) fn tear(&mut self, object: &File, offset: u64, length: u64, seed: Seed) -> io::Result<(u64, u64)> {
         let data = self.read(object, offset, length)?;
         self.commit_length(object)?;
@@ -210,7 +207,7 @@ impl Content {
         let end = offset + data.len() as u64;
         let (first, count) = (offset / SECTOR, (end - 1) / SECTOR - offset / SECTOR + 1);
         let chosen = |sector: u64| seed.decide(&[sector]).chance(0.5);
-        // One of several is always kept, and the one behind it always lost.
+        // With several sectors, one always survives and the next is always lost.
         let sure = seed.derive("kept").decide(&[]).below(count);
         let kept = |sector: u64| match count {
             1 => chosen(0),
@@ -230,12 +227,12 @@ impl Content {
         Ok((lost.saturating_sub(survived), survived))
     }
 
-    /// Whether a sync would replace the durable byte at this place, or cut it off.
+    /// Whether a sync would overwrite or truncate the durable byte at this offset.
     pub(crate) fn replaces(&self, at: u64) -> bool {
         at >= self.base || self.dirty.covers(at) || self.holes.iter().any(|hole| hole.contains(&at))
     }
 
-    /// Whether the byte at this place that programs see is the durable one.
+    /// Whether a read at this offset returns the durable byte.
     pub(crate) fn shows(&self, at: u64) -> bool {
         !self.replaces(at) && !self.stale.covers(at)
     }

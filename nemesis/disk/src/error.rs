@@ -1,25 +1,25 @@
-//! Why a disk can't be had.
+//! The errors of mounting and controlling a disk.
 
 use std::io;
 use std::path::PathBuf;
 
-/// A failure of the harness's own file system, never one that a node was meant to see.
+/// A failure of the harness's file system, as opposed to an injected fault.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// The device by which file systems are served can't be used.
+    /// The FUSE device cannot be opened.
     #[error("can't use {}: {source}. {}", crate::DEVICE, advice(.source))]
     Device {
-        /// What the kernel said.
+        /// The OS error.
         source: io::Error,
     },
-    /// The system refused a step.
+    /// A file system operation failed.
     #[error("can't {doing} {path}: {source}", path = path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         doing: &'static str,
-        /// On what.
+        /// The path that it was applied to.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
 }
@@ -31,7 +31,7 @@ impl DiskError {
     }
 }
 
-/// What to do when the device is refused.
+/// The remedy for an unusable FUSE device.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound => {

@@ -1,20 +1,18 @@
-//! A file system over a node's data directory that fails on demand: it loses what was not synced
-//! when the power fails, its syncs fail or lie, it is slow, full, read-only, damaged or unreadable.
+//! A fault-injecting file system for a node's data directory. It simulates power losses, failed or ignored syncs,
+//! corruption, read errors, and a slow, full or read-only disk.
 //!
-//! A [`Disk`] is mounted over a directory by FUSE, within the mount namespace of the run. What is
-//! durable is in the directory, what is not is in memory: the first [`Disk::power_loss`] forgets
-//! the second. [`Conditions`] say what is wrong meanwhile, and [`Counters`] what came of it, which
-//! is the evidence.
+//! A [`Disk`] is a FUSE mount in the run's mount namespace. Durable data is in the underlying directory. Unsynced data
+//! is in memory, and [`Disk::power_loss`] discards it. [`Conditions`] holds the active faults, and [`Counters`] records
+//! their effects as evidence.
 //!
-//! A [`Model`] decides when a change becomes durable: like ext4, or only as POSIX guarantees. Renames
-//! are atomic; permissions and owners are durable at once. Since Linux 6.6 only mapped files go through
-//! the kernel's page cache; on older kernels all files do, write-through.
+//! A [`Model`] decides when a change becomes durable: like ext4, or only as POSIX guarantees. Renames are atomic;
+//! permissions and owners are durable at once. Since Linux 6.6 only mapped files go through the kernel's page cache; on
+//! older kernels all files do, write-through.
 //!
-//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no
-//! extended attributes. The backing directory itself is never synced, so it does not survive a real
-//! power loss.
+//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no extended attributes.
+//! The backing directory itself is never synced, so it does not survive a real power loss.
 //!
-//! It must not know who uses the disk, nor when and why it fails.
+//! This crate must not depend on targets or fault schedules.
 
 mod backing;
 mod content;

@@ -1,4 +1,4 @@
-//! A disk that is mounted.
+//! Mounts a disk and controls its faults.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -19,25 +19,25 @@ use crate::tree::ROOT;
 use crate::volume::{Conditions, Counters, Flip, Loss, LossReport, Model, PowerCut, Volume};
 use crate::{DiskError, wire};
 
-/// How long the kernel gets to let go of a file system that nobody uses.
+/// How long to wait for the server threads after unmounting.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A directory under which a disk fails on demand, for as long as this lives.
+/// A fault-injecting disk, mounted over a directory until dropped.
 ///
-/// What is durable is in the directory itself, hidden by the mount; everything else is in memory.
-/// Served by threads of this process: when it dies, every call on the mount fails.
+/// Durable data is in the covered directory; everything else is in memory. Threads of this process serve the mount, so
+/// every call on it fails once the process dies.
 #[derive(Debug)]
 pub struct Disk {
     directory: PathBuf,
     shared: Arc<Shared>,
-    /// The threads that serve it.
+    /// The server threads.
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Opens the device, which is all that tells whether a user may serve file systems.
+/// Opens the FUSE device, which also tests whether this user may serve file systems.
 ///
 /// # Errors
-/// If the device is missing or not ours to use, with what to do about it.
+/// If the device is missing or inaccessible. The message includes a remedy.
 pub fn device() -> Result<OwnedFd, DiskError> {
     OpenOptions::new()
         .read(true)
@@ -49,12 +49,12 @@ pub fn device() -> Result<OwnedFd, DiskError> {
 }
 
 impl Disk {
-    /// Mounts a disk over a directory and what is in it. The calling thread must be in a mount
-    /// namespace in which it may mount; whoever enters that namespace sees the disk. Beside the
-    /// directory there is another one, `<directory>.objects`, until [`unmount`](Disk::unmount).
+    /// Mounts a disk over a directory, keeping its contents. The caller needs permission to mount in its mount
+    /// namespace, and every process in that namespace sees the disk. A sibling directory `<directory>.objects` exists
+    /// until [`unmount`](Disk::unmount).
     ///
     /// # Errors
-    /// If the device can't be used, the directory can't be read, or the mount is refused.
+    /// If the device is unusable, the directory is unreadable, or mounting fails.
     pub fn mount(directory: &Path) -> Result<Disk, DiskError> {
         Disk::mount_with(directory, false)
     }
@@ -96,7 +96,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -156,12 +156,12 @@ impl Disk {
         self.shared.lock().as_ref().map_or(0, |volume| volume.modifications)
     }
 
-    /// What is wrong with it.
+    /// The active faults.
     pub fn conditions(&self) -> Conditions {
         self.shared.lock().as_ref().map(|volume| volume.conditions).unwrap_or_default()
     }
 
-    /// What has happened on it.
+    /// The disk's statistics.
     pub fn counters(&self) -> Counters {
         self.shared.lock().as_ref().map(|volume| volume.counters).unwrap_or_default()
     }
@@ -175,9 +175,8 @@ impl Disk {
         Ok(self.with("look at what is durable of", |volume| volume.durable(path))?.flatten())
     }
 
-    /// The power fails: what is not durable is gone, whatever was open fails with `EIO`. With a
-    /// seed, sectors of the latest write survive, chosen by it. Those who use the disk should be
-    /// dead.
+    /// Simulates a power loss: unsynced changes are discarded, and open files fail with `EIO`. A seed selects sectors
+    /// of the latest write that survive. Processes that use the disk should be killed first.
     ///
     /// # Errors
     /// If the backing directory fails.
@@ -200,7 +199,7 @@ impl Disk {
         Ok(report)
     }
 
-    /// Flips a bit of a durable byte in a file, both chosen by the seed. Nothing if there is none.
+    /// Flips one bit of durable file data, chosen by the seed. Returns `None` if there is no such data.
     ///
     /// # Errors
     /// If the backing directory fails.
@@ -210,8 +209,7 @@ impl Disk {
         Ok(flipped)
     }
 
-    /// Flips a bit back, unless its byte has been overwritten or has gone since. Whether it has
-    /// not.
+    /// Restores a flipped bit. Returns `false` if its byte has since been overwritten or removed.
     ///
     /// # Errors
     /// If the backing directory fails.
@@ -221,12 +219,12 @@ impl Disk {
         Ok(mended)
     }
 
-    /// Whether there is a flipped bit that is neither mended nor overwritten.
+    /// Whether a flipped bit has been neither restored nor overwritten.
     pub fn is_damaged(&self) -> bool {
         self.shared.lock().as_ref().is_some_and(Volume::is_damaged)
     }
 
-    /// Does something to the volume, unless it is closed.
+    /// Calls `work` on the volume, unless the disk is unmounted.
     fn with<T>(
         &self,
         doing: &'static str,
@@ -236,11 +234,11 @@ impl Disk {
         done.map_err(|errno| self.error(doing, errno.into()))
     }
 
-    /// Makes everything durable, and leaves the directory as a plain one with what was on the disk.
-    /// Whoever still uses the disk gets errors. Doing it again does nothing.
+    /// Makes everything durable and leaves an ordinary directory with the disk's contents. Files that are still open
+    /// return errors. Idempotent.
     ///
     /// # Errors
-    /// If the backing directory fails, or the mount is not where it was.
+    /// If the backing directory fails, or the mount has moved.
     pub fn unmount(&self) -> Result<(), DiskError> {
         let Some(volume) = self.shared.lock().take() else { return Ok(()) };
         let unmounted = umount2(&self.directory, MntFlags::MNT_DETACH);
@@ -255,8 +253,7 @@ impl Disk {
         unmounted.map_err(|errno| self.error("unmount", errno.into()))
     }
 
-    /// Lets the kernel forget what it keeps of a file for programs that map it. It may first write
-    /// some of that, so the volume must not be locked.
+    /// Invalidates a file's cached pages. The kernel may write them back first, so the volume must not be locked.
     fn forget(&self, inode: u64) {
         wire::invalidate(&self.shared.device, inode);
     }
@@ -284,7 +281,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Who cares what came of it has called `unmount`.
+        // Callers that need the result call `unmount` explicitly.
         let _ = self.unmount();
     }
 }

@@ -1,23 +1,23 @@
-//! What was written over a file and is not durable: ranges of bytes that don't overlap.
+//! The unsynced writes of a file, as disjoint byte ranges.
 
 use std::collections::BTreeMap;
 
-/// Bytes by their places in a file. Every operation takes time logarithmic in the number of ranges
-/// and linear in the bytes of those it touches.
+/// A sparse map from file offsets to bytes. Each operation is logarithmic in the number of ranges, and linear in the
+/// size of those that it touches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Overlay {
-    /// Where a range begins, and its bytes: never empty, never overlapping.
+    /// The ranges by start offset. Invariant: they are non-empty and disjoint.
     ranges: BTreeMap<u64, Vec<u8>>,
     bytes: u64,
 }
 
 impl Overlay {
-    /// How many bytes there are.
+    /// The total number of bytes stored.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Writes over whatever is there.
+    /// Stores `data` at `offset`, replacing any overlap.
     pub(crate) fn write(&mut self, offset: u64, data: &[u8]) {
         if data.is_empty() {
             return;
@@ -39,7 +39,7 @@ impl Overlay {
         }
     }
 
-    /// Forgets what is in `from..to`.
+    /// Removes the bytes in `from..to`.
     pub(crate) fn cut(&mut self, from: u64, to: u64) {
         if let Some((start, range)) = self.ranges.range_mut(..from).next_back()
             && start + range.len() as u64 > from
@@ -56,7 +56,7 @@ impl Overlay {
         }
     }
 
-    /// Puts back what stands at `to` and behind it, of a range that began at `start`.
+    /// Reinserts the part from `to` onwards of a range that began at `start`.
     fn keep_behind(&mut self, start: u64, mut range: Vec<u8>, to: u64) {
         if start + range.len() as u64 > to {
             let tail = range.split_off((to - start) as usize);
@@ -65,7 +65,7 @@ impl Overlay {
         }
     }
 
-    /// Copies what is known of the bytes at `offset` over `out`.
+    /// Copies the stored bytes at `offset` into `out`, leaving gaps unchanged.
     pub(crate) fn read(&self, offset: u64, out: &mut [u8]) {
         let end = offset + out.len() as u64;
         let first = self.ranges.range(..=offset).next_back().map_or(offset, |(start, _)| *start);
@@ -78,12 +78,12 @@ impl Overlay {
         }
     }
 
-    /// Whether the byte at this place is in it.
+    /// Whether the byte at this offset is stored.
     pub(crate) fn covers(&self, at: u64) -> bool {
         self.ranges.range(..=at).next_back().is_some_and(|(start, range)| at < start + range.len() as u64)
     }
 
-    /// The ranges in their order.
+    /// The ranges in offset order.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (u64, &[u8])> {
         self.ranges.iter().map(|(start, range)| (*start, range.as_slice()))
     }

@@ -1,4 +1,4 @@
-//! Inodes and names, twice: as programs see them, and as they are durable.
+//! The inodes and directory entries, in both their visible and their durable state.
 //!
 //! This module has the operations that programs call; [`durable`] makes their effects durable.
 
@@ -18,14 +18,14 @@ use crate::content::Content;
 /// The inode of the root, which has no name.
 pub(crate) const ROOT: u64 = 1;
 
-/// Files whose names begin like this are the harness's own, for its probes: they are not listed, no
-/// counter counts them, and neither torn writes nor flipped bits are theirs.
+/// The name prefix of the harness's probe files. They are hidden from listings and counters, and exempt from torn
+/// writes and bit flips.
 pub const OWN_PREFIX: &str = ".duress";
 
-/// Names may be this long, in bytes, as in other file systems.
+/// The maximum length of a name in bytes, as in other file systems.
 const MAX_NAME: usize = 255;
 
-/// Nothing is made in directories deeper than this.
+/// The maximum directory depth.
 const MAX_DEPTH: usize = 100;
 
 /// The names in a directory.
@@ -37,7 +37,7 @@ pub(crate) struct Directory {
     pub(crate) parent: u64,
     pub(crate) entries: Names,
     pub(crate) durable: Names,
-    /// Its own durable name: in which directory, and which.
+    /// The parent inode and name under which this directory is durable.
     pub(crate) home: Option<(u64, OsString)>,
 }
 
@@ -62,7 +62,7 @@ impl Kind {
     }
 }
 
-/// Whom an inode belongs to and who may use it.
+/// The ownership and permissions of an inode.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owner {
     /// Permissions, without the type.
@@ -78,15 +78,15 @@ pub(crate) struct Inode {
     pub(crate) accessed: SystemTime,
     pub(crate) modified: SystemTime,
     pub(crate) changed: SystemTime,
-    /// How often it is open.
+    /// The number of open handles.
     pub(crate) opens: u32,
-    /// How many names programs see.
+    /// The visible link count.
     pub(crate) names: u32,
-    /// How many names are durable.
+    /// The durable link count.
     pub(crate) durable_names: u32,
-    /// It was made by the harness, and what happens to it is nobody's business.
+    /// Whether this is one of the harness's probe files.
     pub(crate) own: bool,
-    /// Its object, while somebody uses it.
+    /// The open backing object, while the inode is in use.
     object: Option<File>,
 }
 
@@ -108,7 +108,7 @@ impl Inode {
         }
     }
 
-    /// Its content was changed now.
+    /// Updates the modification and change times.
     pub(crate) fn touch(&mut self) {
         let now = SystemTime::now();
         (self.modified, self.changed) = (now, now);
@@ -121,14 +121,14 @@ pub(crate) struct Tree {
     pub(crate) inodes: BTreeMap<u64, Inode>,
     pub(crate) backing: Backing,
     next: u64,
-    /// Between which directories names were moved since either was synced.
+    /// The pairs of directories with an unsynced rename between them.
     moves: BTreeSet<(u64, u64)>,
     /// The directories whose names changed since they were synced.
     changed: BTreeSet<u64>,
 }
 
 impl Tree {
-    /// An empty root.
+    /// Creates a tree with an empty root.
     pub(crate) fn new(backing: Backing, owner: Owner) -> Tree {
         let root = Directory { parent: ROOT, ..Directory::default() };
         let mut root = Inode::new(Kind::Directory(root), owner);
@@ -183,7 +183,7 @@ impl Tree {
         self.directory(parent)?.entries.get(name).copied().ok_or(Errno::ENOENT)
     }
 
-    /// An inode of its own for something that has no name yet.
+    /// Allocates an inode without a name.
     pub(crate) fn add(&mut self, kind: Kind, owner: Owner) -> u64 {
         let inode = self.next;
         self.next += 1;
@@ -326,7 +326,7 @@ impl Tree {
         }
     }
 
-    /// A directory, the one it is in, and so on up to the root.
+    /// A directory and its ancestors up to the root.
     fn above(&self, inode: u64) -> impl Iterator<Item = u64> {
         std::iter::successors(Some(inode), |at| match *at {
             ROOT => None,
@@ -338,7 +338,7 @@ impl Tree {
         if self.directory(parent)?.entries.contains_key(name) {
             return Err(Errno::EEXIST);
         }
-        // A directory that was removed while it was somebody's working directory takes nothing.
+        // A removed directory may still be a working directory, but accepts no new entries.
         if self.inode(parent)?.names == 0 {
             return Err(Errno::ENOENT);
         }
@@ -353,7 +353,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Lets go of an inode that nobody can reach any more, and of what only it leads to.
+    /// Frees an inode if it is unreachable, along with any children that only it references.
     fn collect(&mut self, inode: u64) -> nix::Result<()> {
         let mut waiting = vec![inode];
         while let Some(at) = waiting.pop() {
@@ -361,7 +361,7 @@ impl Tree {
             if inode.names > 0 || inode.opens > 0 {
                 continue;
             }
-            // What is not durable of it can neither be read nor synced any more.
+            // Its unsynced data can no longer be read or synced.
             if let Kind::File(content) = &mut inode.kind {
                 content.forget();
             }
@@ -387,12 +387,12 @@ impl Tree {
     }
 }
 
-/// Whether a name is one of the harness's own.
+/// Whether a name belongs to one of the harness's probe files.
 pub(crate) fn is_own(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(OWN_PREFIX.as_bytes())
 }
 
-/// The number of a system's error.
+/// The errno of an I/O error, or `EIO` if it has none.
 pub(crate) fn errno(error: &std::io::Error) -> Errno {
     Errno::from_raw(error.raw_os_error().unwrap_or(libc::EIO))
 }

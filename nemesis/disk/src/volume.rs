@@ -30,8 +30,7 @@ use durability::Pending;
 /// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
 const MAX_RECENT: usize = 256;
 
-/// More unsynced bytes than this are not kept: the file that has them is made durable, as a kernel
-/// writes back what has waited for long.
+/// The limit on unsynced bytes. Beyond it, files are made durable, like a kernel's background writeback.
 const MAX_UNSYNCED: u64 = 64 << 20;
 
 /// An unsynced write.
@@ -42,13 +41,13 @@ struct Write {
     length: u64,
 }
 
-/// A disk.
+/// The state of a disk.
 #[derive(Debug)]
 pub(crate) struct Volume {
     pub(crate) tree: Tree,
     pub(crate) conditions: Conditions,
     pub(crate) counters: Counters,
-    /// Power losses so far. What was opened before the last one is not open any more.
+    /// The number of power losses so far. Handles from an earlier epoch are invalid.
     pub(crate) epoch: u64,
     pub(crate) model: Model,
     /// Attempts of programs to write, resize, create, rename or remove a file.
@@ -57,12 +56,12 @@ pub(crate) struct Volume {
     /// The latest unsynced writes of programs, oldest first.
     recent: VecDeque<Write>,
     unsynced: u64,
-    /// Bits that were flipped, and neither mended nor overwritten since.
+    /// The flipped bits that have been neither restored nor overwritten.
     flips: Vec<Flip>,
 }
 
 impl Volume {
-    /// A disk with what is in a directory, all of it durable. Device nodes are left out.
+    /// Opens a volume whose durable state is the directory's contents. Device nodes are skipped.
     pub(crate) fn open(directory: &Path) -> Result<Volume, DiskError> {
         let owner = |metadata: &fs::Metadata| Owner {
             mode: metadata.mode() & 0o7777,
@@ -117,7 +116,7 @@ impl Volume {
         })
     }
 
-    /// Makes everything durable but the harness's own files, and lets go of the directory.
+    /// Removes the probe files, makes everything else durable, and releases the directory.
     pub(crate) fn close(mut self) -> io::Result<()> {
         let names = self.tree.directory(ROOT)?.entries.keys().filter(|name| is_own(name)).cloned();
         for name in names.collect::<Vec<_>>() {
@@ -138,14 +137,14 @@ impl Volume {
         self.tree.backing.close()
     }
 
-    /// Counts something that happened to a file, unless it is the harness's own.
+    /// Increments a counter, unless the inode is a probe file.
     pub(crate) fn count(&mut self, inode: u64, counter: impl FnOnce(&mut Counters) -> &mut u64) {
         if self.tree.inode(inode).is_ok_and(|inode| !inode.own) {
             *counter(&mut self.counters) += 1;
         }
     }
 
-    /// An inode is to be changed.
+    /// Fails with `EROFS` if the disk is read-only.
     fn change(&mut self, inode: u64) -> nix::Result<()> {
         if self.conditions.read_only {
             self.count(inode, |counters| &mut counters.read_only);
@@ -154,7 +153,7 @@ impl Volume {
         Ok(())
     }
 
-    /// An inode is to be changed so that it needs more room.
+    /// Fails if the disk is read-only or full.
     fn grow(&mut self, inode: u64) -> nix::Result<()> {
         self.change(inode)?;
         if self.conditions.full {
@@ -247,7 +246,7 @@ impl Volume {
         }
     }
 
-    /// Opens a file, perhaps for writing. Returns what the other calls know it by.
+    /// Opens a file and returns its handle.
     pub(crate) fn open_file(&mut self, inode: u64, write: bool) -> nix::Result<u64> {
         if write {
             self.change(inode)?;
@@ -267,7 +266,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Whether what was opened is still open.
+    /// Fails with `EIO` if the handle predates a power loss.
     fn check(&self, handle: u64) -> nix::Result<()> {
         if handle == self.epoch { Ok(()) } else { Err(Errno::EIO) }
     }
@@ -392,7 +391,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Does something to a file's content and keeps account of what is unsynced.
+    /// Modifies a file's content and updates the count of unsynced bytes.
     fn tracked(&mut self, inode: u64, work: impl FnOnce(&mut Content, &fs::File) -> io::Result<()>) -> nix::Result<()> {
         let (content, object) = self.tree.content(inode)?;
         let before = content.unsynced();
@@ -401,13 +400,13 @@ impl Volume {
         result
     }
 
-    /// Makes the files durable that have the most unsynced bytes, until there are few.
+    /// Makes the files with the most unsynced bytes durable, until the total is at most half the limit.
     fn write_back(&mut self) -> nix::Result<()> {
         let unsynced = |tree: &Tree| -> Vec<(u64, u64)> {
             let of = |kind: &Kind| if let Kind::File(content) = kind { content.unsynced() } else { 0 };
             tree.inodes.iter().map(|(inode, at)| (of(&at.kind), *inode)).filter(|(bytes, _)| *bytes > 0).collect()
         };
-        // What files had that nobody can reach any more is not counted when they go.
+        // Recount, because freeing an unreachable file does not subtract its bytes.
         let mut files = unsynced(&self.tree);
         files.sort_unstable();
         self.unsynced = files.iter().map(|(bytes, _)| bytes).sum();
@@ -436,7 +435,7 @@ impl Volume {
 }
 
 impl Tree {
-    /// Takes over something that is in the backing directory.
+    /// Adds an entry that already exists in the backing directory.
     fn adopt(&mut self, parent: u64, name: OsString, kind: Kind, owner: Owner) -> u64 {
         let inode = self.add(kind, owner);
         if let Some(made) = self.inodes.get_mut(&inode) {

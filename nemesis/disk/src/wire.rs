@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
 
-/// The device by which the kernel is served.
+/// The path of the FUSE device.
 pub const DEVICE: &str = "/dev/fuse";
 
 /// The largest write that the kernel may send, in bytes.

@@ -1,7 +1,7 @@
-//! What the fabric costs, against a plain kernel bridge between the same kind of hosts in the same
-//! run: round trip, TCP throughput, processor time per frame, and how late delayed frames are.
+//! Compares the fabric with a kernel bridge: round-trip time, TCP throughput, CPU time per frame, and the accuracy of
+//! delays.
 //!
-//! `cargo bench -p duress-network`; needs user namespaces and ip(8), no root.
+//! Run with `cargo bench -p duress-network`. Needs user namespaces and ip(8), but not root.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -27,7 +27,7 @@ const DELAYED: usize = 1000;
 const DELAYED_PER_ROUND: usize = 100;
 
 fn main() {
-    // `cargo test --benches` wants to know that it runs, not how fast.
+    // `cargo test --benches` only checks that the benchmark starts.
     if std::env::args().any(|argument| argument == "--test") {
         return;
     }
@@ -48,7 +48,7 @@ fn main() {
         assert_eq!(ready, [], "the hosts don't reach each other");
     }
 
-    // Taken in turns, so that whatever else the machine does hurts both.
+    // Interleave the measurements, so that background load affects both equally.
     let (mut bridge_trips, mut fabric_trips) = (Vec::new(), Vec::new());
     let (mut bridge_medians, mut fabric_medians) = (Vec::new(), Vec::new());
     let ping_cost = cost(&running, || {
@@ -82,7 +82,7 @@ fn main() {
     for (name, bridge, fabric, share) in [
         ("UDP round trip, median", &bridge_trips, &fabric_trips, 0.5),
         ("UDP round trip, p99", &bridge_trips, &fabric_trips, 0.99),
-        // What else the machine does only ever adds.
+        // Background load only ever adds latency.
         ("medians of rounds, quietest quarter", &bridge_medians, &fabric_medians, 0.25),
     ] {
         let (bridge, fabric) = (micros(bridge, share), micros(fabric, share));
@@ -130,11 +130,11 @@ fn micros(sorted: &[Duration], share: f64) -> f64 {
     sorted[((sorted.len() - 1) as f64 * share) as usize].as_secs_f64() * 1e6
 }
 
-/// What the forwarding thread did meanwhile.
+/// The forwarding thread's work during a measurement.
 struct Cost {
-    /// Seconds.
+    /// Elapsed seconds.
     wall: f64,
-    /// Seconds on a processor.
+    /// CPU seconds.
     busy: f64,
     /// Frames delivered on all links.
     frames: f64,
@@ -196,7 +196,7 @@ fn throughput(hosts: &[Host]) -> f64 {
     let listener = hosts[1].listen(5001);
     std::thread::scope(|scope| {
         let receiver = scope.spawn(|| {
-            let (mut stream, _) = listener.accept().expect("someone connects");
+            let (mut stream, _) = listener.accept().expect("the client connects");
             let mut buffer = vec![0; 1 << 18];
             let (mut received, started) = (0u64, Instant::now());
             while let Ok(length @ 1..) = stream.read(&mut buffer) {
@@ -204,10 +204,10 @@ fn throughput(hosts: &[Host]) -> f64 {
             }
             received as f64 * 8.0 / 1e9 / started.elapsed().as_secs_f64()
         });
-        let mut stream = hosts[0].on(|| TcpStream::connect((hosts[1].address, 5001))).expect("someone listens");
+        let mut stream = hosts[0].on(|| TcpStream::connect((hosts[1].address, 5001))).expect("the server listens");
         let (buffer, until) = (vec![0; 1 << 18], Instant::now() + TRANSFER);
         while Instant::now() < until {
-            stream.write_all(&buffer).expect("someone reads");
+            stream.write_all(&buffer).expect("the server reads");
         }
         drop(stream);
         receiver.join().expect("the receiver has not panicked")

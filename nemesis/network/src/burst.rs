@@ -1,4 +1,4 @@
-//! What links do to many datagrams: which arrive, how often, when, in which order and how damaged.
+//! Probe bursts, which measure a link's loss, duplication, latency, reordering and corruption.
 
 use std::io;
 use std::net::IpAddr;
@@ -17,16 +17,16 @@ use crate::probe::{Prober, arrival, since_epoch};
 
 /// The largest datagram that is not fragmented on Ethernet.
 const LARGEST: usize = 1472;
-/// The smallest that can be told from all others, with a bit of it flipped.
+/// The smallest datagram that stays identifiable with one bit flipped.
 const SMALLEST: usize = 48;
-/// Datagrams sent before those that have arrived are read: few enough for a socket's buffer.
+/// The number of datagrams sent between reads. They must fit in a socket buffer.
 const BURST: usize = 32;
-/// How long the datagrams of a burst are waited for before more are sent: some may never come.
+/// How long to wait for a batch before sending more. Some datagrams may never arrive.
 const CATCH_UP: Duration = Duration::from_millis(2);
-/// More are not sent over one link.
+/// The maximum number of datagrams per link.
 const MOST: u32 = 100_000;
 
-/// One link while its volley is on its way.
+/// The state of a burst on one link.
 struct Track {
     from: usize,
     to: usize,
@@ -37,12 +37,11 @@ struct Track {
 }
 
 impl Prober {
-    /// Sends numbered datagrams over each of these links `(from, to)`, given as places in the list
-    /// of hosts, and says what became of them, link by link in the order given. It returns as soon
-    /// as each has arrived once, which leaves copies of the last unseen, else after the wait. Blocks
-    /// the calling thread; rounds and volleys take turns.
+    /// Sends a burst of numbered datagrams over each link `(from, to)`, given as host indices, and returns the results
+    /// in the same order. Blocks until every datagram has arrived once or the wait expires, so late duplicates may be
+    /// missed. Bursts and probe rounds are serialized.
     ///
-    /// What can't be sent counts as sent and not arrived.
+    /// A datagram that fails to send counts as lost.
     ///
     /// # Panics
     /// If a link is not between two different hosts of this prober.
@@ -76,7 +75,7 @@ impl Prober {
                 }
             }
             if !shots.every.is_zero() {
-                // Copies and stragglers come at any time, so it is waited even if nothing is missing.
+                // Duplicates and late datagrams can arrive at any time, so wait even if none is missing.
                 let next = began + shots.every * (shot + 1);
                 self.collect(&mut tracks, number, size, next);
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
@@ -86,7 +85,7 @@ impl Prober {
         tracks.into_iter().map(|track| track.found).collect()
     }
 
-    /// Reads what arrives until it is `until`, or all that were sent have arrived.
+    /// Receives until the deadline, or until every datagram sent so far has arrived.
     fn collect(&self, tracks: &mut [Track], round: u64, size: usize, until: Instant) {
         let listening: std::collections::BTreeSet<usize> = tracks.iter().map(|track| track.to).collect();
         let mut waited_on: Vec<_> =
@@ -134,7 +133,7 @@ impl Prober {
 }
 
 impl Track {
-    /// Whether all that have been sent so far have arrived.
+    /// Whether every datagram sent so far has arrived.
     fn is_complete(&self) -> bool {
         self.whole as usize >= self.sent_at.len()
     }
@@ -146,7 +145,7 @@ impl Track {
             sound.iter().zip(bytes).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>()
         };
         if wrong_bits(claimed) != 0 {
-            // One bit off: in what it carries, or in its number.
+            // The flipped bit may be in the payload or in the sequence number.
             let candidates = (0..32).map(|bit| claimed ^ (1 << bit)).chain([claimed]);
             let damaged = candidates.into_iter().any(|shot| shot < self.found.sent && wrong_bits(shot) == 1);
             self.found.damaged += u32::from(damaged);
@@ -170,7 +169,7 @@ impl Track {
     }
 }
 
-/// A datagram: its number, and bytes that no other datagram has.
+/// Encodes a datagram: its sequence number, followed by a unique pseudorandom payload.
 fn encode(round: u64, from: usize, to: usize, shot: u32, size: usize) -> Vec<u8> {
     let mut bytes = vec![0; size];
     let (number, filler) = bytes.split_at_mut(size_of::<u32>());
@@ -202,7 +201,7 @@ mod tests {
         assert_eq!(track.found.took, Duration::from_millis(1005));
         assert_eq!(track.found.latency(1.0), Some(Duration::from_millis(1005)));
 
-        // Whichever bit is wrong, the damage shows; strays and rubbish are not counted at all.
+        // Every single-bit error is detected. Unrelated datagrams are ignored.
         for bit in 0..800 {
             let mut bytes = shot(5);
             bytes[bit / 8] ^= 1 << (bit % 8);

@@ -1,8 +1,8 @@
-//! Writing down what passes: a capture file with a comment wherever the fabric had a hand in it.
+//! Packet capture, with a comment on each frame that the fabric interfered with.
 //!
-//! The forwarding thread hands each frame, cut to [`SNAP_LENGTH`], to a bounded queue and never
-//! waits; a thread of its own writes the file. Frames that find the queue full, or the file at its
-//! limit, are counted and left out, and the last comment in the file says how many.
+//! The forwarding thread truncates each frame to [`SNAP_LENGTH`] and puts it in a bounded queue without blocking. A
+//! separate thread writes the file. If the queue or the file is full, frames are skipped, and the file's last comment
+//! gives their number.
 
 mod pcapng;
 
@@ -22,21 +22,21 @@ use self::pcapng::CaptureFile;
 use crate::counter::add;
 use crate::frame::OFFLOAD_HEADER;
 
-/// Bytes of a frame that are kept: any single packet, and the start of a large frame.
+/// The captured bytes per frame: all of a single packet, or the start of an offloaded frame.
 const SNAP_LENGTH: usize = 1600;
-/// Frames that may wait to be written.
+/// The capacity of the queue, in frames.
 const QUEUE: usize = 4096;
-/// Bytes of a comment that are kept.
+/// The maximum length of a comment, in bytes.
 const LONGEST_COMMENT: usize = 8 << 10;
-/// Bytes after which a file gets no more frames.
+/// The file size beyond which frames are skipped.
 const LONGEST_FILE: u64 = 1 << 30;
 
-/// Which way a frame goes at an interface, seen from the host that has it.
+/// The direction of a frame, from the host's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Direction {
-    /// The host has sent it.
+    /// Sent by the host.
     Sent,
-    /// The host gets it.
+    /// Delivered to the host.
     Received,
 }
 
@@ -49,21 +49,20 @@ enum Entry {
 #[derive(Debug, Default)]
 struct Figures {
     frames: AtomicU64,
-    /// For want of room in the queue; written by the forwarding thread.
+    /// Frames skipped because the queue was full. Written by the forwarding thread.
     hurried: AtomicU64,
-    /// For want of room in the file; written by the writing thread.
+    /// Frames skipped because the file was full. Written by the capture thread.
     beyond: AtomicU64,
 }
 
-/// Where frames are handed in.
+/// The producer side of a capture.
 pub(crate) struct Tap {
     queue: SyncSender<Entry>,
     figures: Arc<Figures>,
 }
 
 impl Tap {
-    /// Notes a frame as the switch has it (offload header included), and what became of it. To be
-    /// called by one thread only.
+    /// Records a frame, given with its offload header, and a comment on its outcome. Only one thread may call this.
     pub(crate) fn frame(&self, port: usize, direction: Direction, frame: &[u8], comment: impl Into<Cow<'static, str>>) {
         let frame = frame.get(OFFLOAD_HEADER..).unwrap_or_default();
         let bytes = frame[..frame.len().min(SNAP_LENGTH)].into();
@@ -73,9 +72,9 @@ impl Tap {
         }
     }
 
-    /// Notes a change. Waits for room in the queue: these are few, and must not be missing.
+    /// Records an annotation. Blocks if the queue is full, because annotations are rare and must not be lost.
     pub(crate) fn note(&self, text: &str) {
-        // Nobody is there any more once the fabric has stopped.
+        // Sending fails once the fabric has stopped.
         let _ = self.queue.send(Entry::Note { at: now(), text: text.to_owned() });
     }
 
@@ -115,9 +114,9 @@ impl Writer {
         Ok((Writer { queue, thread }, tap))
     }
 
-    /// Writes what is in the queue, and ends.
+    /// Drains the queue and stops the thread.
     pub(crate) fn finish(self) {
-        // If nobody takes it, the thread has ended already.
+        // Sending fails if the thread has already exited.
         let _ = self.queue.send(Entry::End);
         if self.thread.join().is_err() {
             tracing::error!("the capture's thread had panicked");
@@ -129,7 +128,7 @@ fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figu
     loop {
         let entry = match entries.try_recv() {
             Ok(entry) => Some(entry),
-            // What is known is in the file while nothing happens.
+            // Flush whenever the queue is idle.
             Err(TryRecvError::Empty) => {
                 file.flush()?;
                 entries.recv().ok()
@@ -156,7 +155,7 @@ fn write(mut file: CaptureFile<BufWriter<File>>, entries: &Receiver<Entry>, figu
     }
 }
 
-/// The start of a text that is too long.
+/// Truncates a comment at a character boundary.
 fn shorten(text: &str) -> &str {
     let mut end = text.len().min(LONGEST_COMMENT);
     while !text.is_char_boundary(end) {
@@ -192,7 +191,7 @@ mod tests {
         assert!(file.len() as u64 > frames * SNAP_LENGTH as u64 && (file.len() as u64) < frames * 1700 + 10_000);
         let end = String::from_utf8_lossy(&file[file.len() - 600..]).into_owned();
         assert!(end.contains("the last word") && end.contains(&format!("{frames} frames, and {missed} more")), "{end}");
-        tap.note("nobody hears this");
+        tap.note("ignored after finish");
     }
 
     #[test]

@@ -1,24 +1,24 @@
-//! Frames held back until they are due.
+//! The queue of delayed frames.
 //!
-//! Pure: time is a number of nanoseconds the caller reads from whatever clock it likes. Memory is
-//! bounded in bytes; what does not fit is refused, and the caller counts it.
+//! It does no I/O: the caller supplies the time in nanoseconds. Its size is bounded in bytes, and the caller counts
+//! rejected frames.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Bytes a held frame costs beyond its own: its heap entry and its allocation.
+/// The bookkeeping bytes per frame: its heap entry and its allocation.
 const OVERHEAD: usize = 64;
 
-/// A frame whose time has come.
+/// A delayed frame.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Held {
-    /// When it is due. Held frames are ordered by this, then by age.
+    /// The delivery time. Frames are ordered by this, then by `sequence`.
     pub(crate) due: u64,
-    /// How many frames were held before it: makes equal due times first in, first out.
+    /// The insertion number, which keeps equal due times in FIFO order.
     sequence: u64,
-    /// The port it came from.
+    /// The source port.
     pub(crate) from: usize,
-    /// The port it goes to.
+    /// The destination port.
     pub(crate) to: usize,
     /// The frame, offload header included.
     pub(crate) frame: Box<[u8]>,
@@ -110,7 +110,7 @@ mod tests {
         assert!(!queue.push(1, 0, 1, []), "even an empty frame costs its bookkeeping");
     }
 
-    /// Against the naive queue: a list, sorted by due time, stably.
+    /// The oracle is a list, stably sorted by due time.
     #[test]
     fn it_agrees_with_a_stable_sort() {
         for round in 0..50 {

@@ -1,8 +1,7 @@
-//! The forwarding thread: reads frames from the ports, does to each what its link's rule says,
-//! writes the rest to the ports they are for.
+//! The forwarding thread reads frames from the ports, applies each link's rule, and writes them to their destinations.
 //!
-//! It sleeps in one `epoll_wait` until a port has frames, a held frame is due or it is told to
-//! stop; it allocates only for frames that are held back, changed or captured.
+//! It sleeps in `epoll_wait` until a port has frames, a delayed frame is due or it is stopped. It allocates only for
+//! frames that are delayed, modified or captured.
 
 mod apply;
 
@@ -26,21 +25,21 @@ use crate::priority::ask_for_short_turns;
 use crate::shaper::Shaper;
 use crate::socket::{Batch, PacketSocket, Sender};
 
-/// Frames read at once. Enough to spread the cost of the calls; few enough that a batch of large
-/// frames stays in the processor's cache on its way from read to write.
+/// The number of frames per read: enough to amortize system calls, but few enough that large frames stay in the CPU
+/// cache until written.
 const BATCH: usize = 32;
 
-/// How often a write is tried again while the receiver's backlog is full. Between tries the thread
-/// yields, so that whoever empties the backlog can run.
+/// How often a write is retried while the receiver's backlog is full. The thread yields between attempts so that the
+/// backlog can drain.
 const SEND_RETRIES: u32 = 8;
 
-/// Full reads between two looks at what the kernel had to throw away.
+/// The number of full reads between checks of the kernel's drop counter.
 const FULL_READS_PER_LOOK: u32 = 64;
 
-/// Reads of one port that may fail in a row, without a frame between, until it is given up.
+/// The number of consecutive read failures after which a port is abandoned.
 const READ_FAILURES: u32 = 1000;
 
-/// What the thread waits on, made before it starts so that a failure is reported by the caller.
+/// The thread's event sources. They are created before it starts, so that the caller can report a failure.
 pub(crate) struct Wakeups {
     epoll: Epoll,
     timer: TimerFd,
@@ -57,7 +56,7 @@ impl Wakeups {
         }
         let (stop_tag, timer_tag) = (sockets.len() as u64, sockets.len() as u64 + 1);
         epoll.add(&*stop, EpollEvent::new(EpollFlags::EPOLLIN, stop_tag))?;
-        // Edge-triggered, so that an expiry needs no read to fall silent.
+        // Edge-triggered, so that an expiry need not be read to be cleared.
         epoll.add(&timer, EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLET, timer_tag))?;
         Ok(Wakeups { epoll, timer, _stop: stop })
     }
@@ -70,23 +69,23 @@ pub(crate) struct Forwarder {
     sockets: Vec<PacketSocket>,
     stations: Stations,
     wakeups: Wakeups,
-    /// Our copy of the rules, by link, and the generation it is of.
+    /// The thread's copy of the rules, by link, and its generation.
     rules: Vec<InForce>,
     rules_seen: u64,
-    /// What passes of links of limited rate, by link.
+    /// The rate limiter of each link.
     shapers: Vec<Shaper>,
-    /// Frames seen so far, by link: what names a frame in a decision.
+    /// The number of frames seen on each link, which keys the random decisions.
     frame_numbers: Vec<u64>,
     ports: Vec<PortState>,
     queue: DelayQueue,
-    /// What the timer is set to.
+    /// The timer's current deadline.
     armed: Option<u64>,
 }
 
-/// What is kept for each port.
+/// The state of one port.
 #[derive(Default)]
 struct PortState {
-    /// Which frames of the current batch go out here.
+    /// The indices of the current batch's frames to send on this port.
     outbox: Vec<usize>,
     /// Reads in a row that filled the batch.
     full_reads: u32,
@@ -94,8 +93,8 @@ struct PortState {
     failures: u32,
 }
 
-/// Buffers of the thread. Apart from the rest so that both can be borrowed at once, and made on
-/// the thread itself because they hold raw pointers.
+/// The thread's buffers. They are separate from [`Forwarder`] so that both can be borrowed at once, and are created on
+/// the thread because they hold raw pointers.
 struct Buffers {
     batch: Batch,
     sender: Sender,
@@ -130,7 +129,7 @@ impl Forwarder {
         }
     }
 
-    /// Forwards until told to stop.
+    /// Forwards frames until stopped.
     pub(crate) fn run(mut self) {
         if let Err(error) = ask_for_short_turns() {
             tracing::debug!(%error, "the fabric takes its turns like any other thread");
@@ -160,8 +159,8 @@ impl Forwarder {
         }
     }
 
-    /// Reads one batch from a port and sends it on its way. What is left is for the next round, so
-    /// that a busy port doesn't starve the others.
+    /// Reads and forwards one batch from a port. Remaining frames wait for the next round, so that a busy port cannot
+    /// starve the others.
     fn forward_from(&mut self, from: usize, buffers: &mut Buffers) {
         let received = match buffers.batch.receive(&self.sockets[from]) {
             Ok(received) => received,
@@ -231,8 +230,7 @@ impl Forwarder {
         }
     }
 
-    /// Looks, now and then while a port is under pressure and once when it is over, at how many
-    /// frames the kernel had no room for.
+    /// Reads the kernel's drop counter periodically while a port is saturated, and once afterwards.
     fn note_pressure(&mut self, port: usize, was_full: bool) {
         let state = &mut self.ports[port];
         state.failures = 0;
@@ -247,8 +245,8 @@ impl Forwarder {
         }
     }
 
-    /// A port that can't be read is down or gone (its host was torn down), which is the host's
-    /// affair; only one that keeps failing is no longer listened to.
+    /// Handles a read error, which is expected when a host is down or removed. A port is abandoned only after repeated
+    /// failures.
     fn read_failed(&mut self, port: usize, error: &io::Error) {
         if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) {
             return;
@@ -264,8 +262,8 @@ impl Forwarder {
     }
 }
 
-/// Writes `count` frames to a port, in order; `frame` gives each and its link's place in tables.
-/// Never blocks: what the kernel doesn't take after a few tries is dropped and counted.
+/// Writes `count` frames to a port in order; `frame` returns each one with its link index. Never blocks: a frame that
+/// the kernel still refuses after a few retries is dropped and counted.
 fn write<'a>(
     socket: &PacketSocket,
     sender: &mut Sender,
@@ -288,7 +286,7 @@ fn write<'a>(
                 retries = 0;
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // The receiver's backlog or our buffer is full, which passes.
+            // The receiver's backlog or our buffer is temporarily full.
             Err(error)
                 if retries < SEND_RETRIES && matches!(error.raw_os_error(), Some(libc::ENOBUFS | libc::EAGAIN)) =>
             {

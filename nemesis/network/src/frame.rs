@@ -1,8 +1,7 @@
-//! What the switch needs to know of a frame: who it is for.
+//! Determines the destination port of a frame. No I/O.
 //!
-//! Pure. A frame here is what a packet socket with `PACKET_VNET_HDR` gives and takes: a virtio
-//! network header (which says what is left to do in segmentation and checksums, and is passed on
-//! untouched), then the Ethernet frame.
+//! Frames have the format of a packet socket with `PACKET_VNET_HDR`: a virtio network header, then the Ethernet frame.
+//! The header describes pending segmentation and checksum offloads, and is forwarded unchanged.
 
 /// Bytes of the virtio network header before each Ethernet frame (`struct virtio_net_hdr`).
 pub(crate) const OFFLOAD_HEADER: usize = 10;
@@ -10,22 +9,21 @@ pub(crate) const OFFLOAD_HEADER: usize = 10;
 /// Bytes of an Ethernet header.
 const ETHERNET_HEADER: usize = 14;
 
-/// The most bytes one frame can have: the largest offloaded IP packet and all headers.
+/// The maximum frame size: the largest offloaded IP packet plus all headers.
 pub(crate) const FRAME_LIMIT: usize = OFFLOAD_HEADER + ETHERNET_HEADER + (1 << 16);
 
-/// Which ports a frame goes to.
+/// The ports that a frame is forwarded to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Destination {
     /// The port that owns the destination address.
     Port(usize),
-    /// All ports but the one it came from: broadcast, multicast, or an address nobody owns.
+    /// All ports except the source, for a broadcast, multicast or unknown address.
     Flood,
-    /// Nowhere: it is for the port it came from, or too short to be a frame.
+    /// No port: the frame is addressed to its source port, or is too short.
     Nowhere,
 }
 
-/// Who owns which Ethernet address. Fixed for the life of the fabric: nothing is learned, so no
-/// host can take over another's frames.
+/// Maps Ethernet addresses to ports. There is no MAC learning, so a host cannot hijack another's frames.
 #[derive(Debug)]
 pub(crate) struct Stations {
     /// Sorted by address.
@@ -33,7 +31,7 @@ pub(crate) struct Stations {
 }
 
 impl Stations {
-    /// The owners of these addresses, the first being port 0, or an address that occurs twice.
+    /// Assigns the addresses to ports in order. Returns a duplicate address as the error.
     pub(crate) fn new(addresses: impl IntoIterator<Item = [u8; 6]>) -> Result<Stations, [u8; 6]> {
         let mut owners: Vec<_> = addresses.into_iter().enumerate().map(|(port, mac)| (mac, port)).collect();
         owners.sort_unstable();
@@ -43,7 +41,7 @@ impl Stations {
         }
     }
 
-    /// Where a frame that came in at port `from` goes.
+    /// The destination of a frame received on port `from`.
     pub(crate) fn destination(&self, from: usize, frame: &[u8]) -> Destination {
         if frame.len() < OFFLOAD_HEADER + ETHERNET_HEADER {
             return Destination::Nowhere;

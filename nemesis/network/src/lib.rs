@@ -1,32 +1,28 @@
-//! The fabric: a userspace network switch that joins the hosts of a target and hurts their links.
+//! The fabric: a userspace Ethernet switch that connects the hosts of a target and injects link faults.
 //!
-//! Every host (a node or a client host) has a veth pair; the switch holds the other end of each
-//! pair as a *port*. One thread reads Ethernet frames from the ports and writes each to the port
-//! that owns its destination address. What happens to a frame on the way is a [`Rule`] of the
-//! directed link it takes, decided frame by frame as a pure function of the seed: cuts, flapping,
-//! loss, delays of several distributions, reordering, duplication, corruption, limited rates, black
-//! holes for large packets, TCP resets. It needs no iptables, nft, tc or netem, and no privilege
-//! beyond the namespace that holds the interfaces.
+//! Every node and client host has a veth pair, whose other end is a *port* of the switch. One thread reads frames from
+//! the ports and forwards each by its destination address. Each directed link has a [`Rule`], applied per frame as a
+//! pure function of the seed: partitions, flapping, loss, delays with several distributions, reordering, duplication,
+//! corruption, rate limits, black holes for large packets, and TCP resets. This needs no iptables, nft, tc or netem,
+//! and no privilege outside the interfaces' namespace.
 //!
-//! - [`Fabric`] starts and stops the switch; [`Links`] is the handle that sets rules and reads
-//!   [`Counters`]; [`decide`] is the pure decision.
-//! - With [`Options::capture`] every frame is written to a pcapng file, with a comment wherever the
-//!   fabric had a hand in it and at every change of rules.
-//! - A [`Wire`] is an interface whose frames are carried elsewhere: a host's that is on another machine.
-//! - [`Prober`] measures who reaches whom and what links do to many datagrams ([`Volley`]), as
-//!   evidence that a rule took effect.
+//! - [`Fabric`] starts and stops the switch. [`Links`] sets rules and reads [`Counters`]. [`decide`] is the pure
+//!   per-frame decision.
+//! - [`Options::capture`] writes every frame to a pcapng file, annotated with injected faults and rule changes.
+//! - A [`Wire`] tunnels an interface's frames to or from another machine.
+//! - [`Prober`] measures connectivity and link quality ([`Volley`]), as evidence that a rule took effect.
 //!
-//! What the interfaces must look like (whoever makes them sees to it):
-//! - both ends up, the switch's end first: a veth that is up before its peer loses what it is given
-//!   until a kernel worker has noticed the peer. The switch knows how to get around that, a host
-//!   doesn't;
-//! - no IPv6 and no address on the switch's end, so that it is silent by itself;
-//! - permanent neighbour entries in every host. ARP needs both directions of a link, so with
-//!   resolved neighbours a one-way cut would soon look like a cut in both directions;
-//! - [`Fabric::start`] is called in the network namespace that holds the switch's ends. Sockets
-//!   belong to the namespace they were made in, so the calling thread may leave it afterwards.
+//! The caller must set up the interfaces as follows:
 //!
-//! The fabric knows nothing of targets, addresses above Ethernet, or schedules.
+//! - Bring both ends up, the switch's end first. A veth that is up before its peer drops frames until a kernel worker
+//!   notices the peer. The switch works around this, but a host cannot.
+//! - Give the switch's end no address and disable IPv6 on it, so that it sends nothing itself.
+//! - Add permanent ARP entries to every host. ARP needs both directions, so it would soon turn a one-way partition into
+//!   a two-way one.
+//! - Call [`Fabric::start`] in the network namespace of the switch's ends. Sockets stay in their namespace, so the
+//!   thread may leave it afterwards.
+//!
+//! The fabric does not depend on targets, IP addressing or schedules.
 
 mod burst;
 mod capture;

@@ -1,7 +1,7 @@
-//! The handle through which links are hurt, healed and counted.
+//! The handle for setting link rules and reading link counters.
 //!
-//! Rules live behind a mutex that the forwarding thread takes only when their generation has
-//! changed; it forwards by its own copy. Counters are written by the forwarding thread alone.
+//! The forwarding thread uses its own copy of the rules, and takes their mutex only when the generation has changed. It
+//! is the only writer of the counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,15 +13,15 @@ use crate::capture::{Captured, Tap};
 use crate::port::PortId;
 use crate::rule::{Link, Rule};
 
-/// The counters of a link, as the forwarding thread keeps them.
+/// Defines the atomic counterpart of [`Counters`].
 macro_rules! counters {
     ($($name:ident,)*) => {
         #[derive(Default)]
-        pub(crate) struct LinkCounters {
+        pub(crate) struct AtomicCounters {
             $(pub(crate) $name: AtomicU64,)*
         }
 
-        impl LinkCounters {
+        impl AtomicCounters {
             fn read(&self) -> Counters {
                 Counters { $($name: self.$name.load(Ordering::Relaxed),)* }
             }
@@ -47,27 +47,26 @@ counters! {
     flapped,
 }
 
-/// What the handles and the forwarding thread share.
+/// The state shared by the handles and the forwarding thread.
 pub(crate) struct Shared {
     names: Vec<String>,
     rules: Mutex<Vec<InForce>>,
     /// Counts changes of `rules`; written with the mutex held.
     generation: AtomicU64,
-    counters: Vec<LinkCounters>,
+    counters: Vec<AtomicCounters>,
     /// Frames lost before the switch saw them, by port of entry.
     missed: Vec<AtomicU64>,
-    /// Where frames and changes are written down, if they are.
+    /// The packet capture, if enabled.
     tap: Option<Tap>,
 }
 
-/// A rule in force, and what of it the forwarding thread needs to know at every frame.
+/// An active rule, with flags precomputed for the per-frame path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InForce {
     pub(crate) rule: Rule,
-    /// Since when, in nanoseconds of the monotonic clock. A flap goes on when the rest of its rule
-    /// is changed.
+    /// When the flap period last changed, in monotonic nanoseconds. Other rule changes keep the flap's phase.
     pub(crate) since: u64,
-    /// Whether it is anything but open.
+    /// Whether the rule injects any fault.
     pub(crate) harms: bool,
     /// Whether frames may have to be held back or changed.
     pub(crate) holds: bool,
@@ -82,7 +81,7 @@ impl InForce {
         *self = InForce { rule, since: self.since, harms: !rule.is_open(), holds: !straight.is_open() };
     }
 
-    /// How long it has been in force.
+    /// The time elapsed since `since`.
     pub(crate) fn age(&self, now: u64) -> Duration {
         Duration::from_nanos(now.saturating_sub(self.since))
     }
@@ -101,13 +100,13 @@ impl Shared {
             names,
             rules: Mutex::new(vec![InForce::default(); links]),
             generation: AtomicU64::new(0),
-            counters: (0..links).map(|_| LinkCounters::default()).collect(),
+            counters: (0..links).map(|_| AtomicCounters::default()).collect(),
             missed: (0..ports).map(|_| AtomicU64::new(0)).collect(),
             tap,
         }
     }
 
-    /// The place of a link in tables indexed by link.
+    /// The index of a link in per-link tables.
     pub(crate) fn place(&self, link: Link) -> usize {
         let ports = self.names.len();
         assert!(
@@ -117,7 +116,7 @@ impl Shared {
         link.from.index() * ports + link.to.index()
     }
 
-    pub(crate) fn counters(&self, place: usize) -> &LinkCounters {
+    pub(crate) fn counters(&self, place: usize) -> &AtomicCounters {
         &self.counters[place]
     }
 
@@ -164,11 +163,11 @@ impl Shared {
     }
 }
 
-/// A cheap handle on the links of a running [`Fabric`](crate::Fabric). It may outlive the fabric;
-/// it then changes nothing and shows the last counters.
+/// A cheap handle to the links of a [`Fabric`](crate::Fabric). After the fabric stops, changes have no effect and the
+/// counters keep their final values.
 ///
-/// A rule counts for every frame the switch looks at after `set` has returned; frames of the one
-/// batch being forwarded at that moment (microseconds) may still go by the old rule.
+/// A rule applies to every batch of frames read after `set` returns. The batch in progress, which takes microseconds,
+/// may still use the old rule.
 ///
 /// # Panics
 /// All methods that take a [`PortId`] panic if it is not a port of this fabric.
@@ -208,7 +207,7 @@ impl Links {
         self.set_many(&[(Link { from, to }, rule)]);
     }
 
-    /// Sets the rules of several links at once: no frame sees some of them set and others not yet.
+    /// Sets the rules of several links atomically.
     pub fn set_many(&self, changes: &[(Link, Rule)]) {
         self.shared.change(changes.iter().copied());
     }
@@ -219,18 +218,17 @@ impl Links {
         self.shared.rules.lock().unwrap_or_else(PoisonError::into_inner)[place].rule
     }
 
-    /// Opens every link. Frames already held back stay so until they are due.
+    /// Opens every link. Frames that are already delayed keep their due times.
     pub fn heal_all(&self) {
         self.shared.change(self.all().map(|link| (link, Rule::OPEN)));
     }
 
-    /// What has happened on one directed link. The figures are read one by one while frames flow,
-    /// so they may disagree with each other by the frames of that moment.
+    /// The statistics of one directed link. They are not an atomic snapshot, so they may be slightly inconsistent.
     pub fn counters(&self, from: PortId, to: PortId) -> Counters {
         self.shared.counters(self.shared.place(Link { from, to })).read()
     }
 
-    /// Writes a comment into the capture, if there is one: what is being done to the hosts.
+    /// Annotates the packet capture, if there is one.
     pub fn note(&self, text: &str) {
         if let Some(tap) = &self.shared.tap {
             tap.note(text);
@@ -242,8 +240,8 @@ impl Links {
         self.shared.tap.as_ref().map(Tap::captured)
     }
 
-    /// Frames from this port's host that were lost before the switch saw them, because they came
-    /// faster than it could read: loss no rule asked for. Looked at after each burst.
+    /// Unintended loss: frames from this port that the kernel dropped because the switch read too slowly. Updated after
+    /// each burst.
     pub fn missed(&self, port: PortId) -> u64 {
         self.shared.missed(port.index()).load(Ordering::Relaxed)
     }

@@ -1,9 +1,8 @@
-//! What a round of probing found: who reached whom, and how fast. Pure data.
+//! The connectivity and latencies measured by one probe round.
 
 use std::time::Duration;
 
-/// For each probed link, whether a probe arrived over it and how long that took. Hosts are named
-/// by their place in the prober's list.
+/// The reachability and latency of each probed link. Hosts are identified by their index in the prober.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Matrix {
     hosts: Vec<String>,
@@ -17,7 +16,7 @@ enum Cell {
     Reached(Duration),
 }
 
-/// A link that was found other than it was expected.
+/// A link whose measured state differs from the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
     /// The sending host.
@@ -51,7 +50,7 @@ impl Matrix {
         Matrix { hosts, cells }
     }
 
-    /// Notes an arrival; true if it is the first on its link.
+    /// Records an arrival. Returns whether it is the first on its link.
     pub(crate) fn reach(&mut self, from: usize, to: usize, latency: Duration) -> bool {
         let cell = &mut self.cells[from * self.hosts.len() + to];
         let before = *cell;
@@ -91,7 +90,7 @@ impl Matrix {
         }
     }
 
-    /// The probed links that were found other than `expected_cut(from, to)` says.
+    /// The probed links whose state contradicts `expected_cut(from, to)`.
     pub fn compare(&self, expected_cut: &dyn Fn(usize, usize) -> bool) -> Vec<Mismatch> {
         self.links()
             .filter(|(from, to)| self.reached(*from, *to) == expected_cut(*from, *to))

@@ -2,19 +2,19 @@
 
 use std::path::PathBuf;
 
-/// How a fabric is set up beyond its ports.
+/// The settings of a fabric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Bytes that delays may hold back at once, over all links. What comes on top is dropped and
-    /// counted as [`overflowed`](crate::Counters::overflowed).
+    /// The maximum total size of delayed frames on all links, in bytes. Excess frames are dropped and counted as
+    /// [`overflowed`](crate::Counters::overflowed).
     pub held_limit: usize,
-    /// Where to write every frame, and what became of it, as a pcapng file. Of large frames the
-    /// start is kept, and of files the first gigabyte.
+    /// The pcapng file that records every frame and its outcome. Large frames are truncated, and the file is limited to
+    /// one gigabyte.
     pub capture: Option<PathBuf>,
 }
 
 impl Default for Options {
-    /// 128 MiB, one second of a gigabit, may be held back; nothing is captured.
+    /// A delay queue of 128 MiB, which is one second at 1 Gbit/s, and no capture.
     fn default() -> Options {
         Options { held_limit: 128 << 20, capture: None }
     }

@@ -1,10 +1,8 @@
-//! What is in a frame: IPv4 packets with TCP or UDP, their sizes and checksums; damaging them and
-//! forging resets. Pure.
+//! Parses and corrupts TCP and UDP packets over IPv4, and forges TCP resets. No I/O.
 //!
-//! Frames come with a virtio network header ([`crate::frame`]). A frame may leave its checksum to
-//! be completed later (`NEEDS_CSUM`: the field holds the sum of the pseudo header only), and may
-//! carry many segments (its segment size is then in the header). Whatever can't be understood (ARP,
-//! IPv6, fragments, other protocols) is left alone.
+//! Frames start with a virtio network header ([`crate::frame`]). With checksum offload (`NEEDS_CSUM`), the checksum
+//! field holds only the sum of the pseudo header. With segmentation offload, a frame holds many segments, whose size is
+//! in the header. ARP, IPv6, fragments and other protocols are never modified.
 
 use crate::frame::OFFLOAD_HEADER;
 use crate::rule::Flip;
@@ -26,15 +24,15 @@ const FIN: u8 = 0x01;
 const PSH: u8 = 0x08;
 const CWR: u8 = 0x80;
 
-/// Where things are in a frame.
+/// The offsets of a packet's parts in a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Layout {
     protocol: u8,
-    /// Where the TCP or UDP header starts.
+    /// The start of the TCP or UDP header.
     transport: usize,
-    /// Where what it carries starts.
+    /// The start of the payload.
     payload: usize,
-    /// Where the packet ends; Ethernet may have padded it.
+    /// The end of the packet, before any Ethernet padding.
     end: usize,
 }
 
@@ -47,7 +45,7 @@ fn layout(frame: &[u8]) -> Option<Layout> {
     }
     let is_fragment = u16::from_be_bytes([ip[6], ip[7]]) & 0x3fff != 0;
     let transport = IP + usize::from(ip[0] & 15) * 4;
-    // Zero if it is larger than the field can say.
+    // The length is zero if it does not fit in the field.
     let end = match u16::from_be_bytes([ip[2], ip[3]]) {
         0 => frame.len(),
         length => IP + usize::from(length),
@@ -62,7 +60,7 @@ fn layout(frame: &[u8]) -> Option<Layout> {
     (sound && end <= frame.len()).then(|| Layout { protocol: ip[9], transport, payload: transport + header, end })
 }
 
-/// Where the checksum of a packet is.
+/// The offset of the TCP or UDP checksum.
 fn checksum_at(layout: &Layout) -> usize {
     layout.transport + if layout.protocol == TCP { 16 } else { 6 }
 }
@@ -94,7 +92,7 @@ fn fold(mut sum: u64) -> u16 {
     sum as u16
 }
 
-/// How the bytes of a frame are to be counted on a wire.
+/// The size of a frame after segmentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OnWire {
     /// The size of its largest IP packet.
@@ -103,7 +101,7 @@ pub(crate) struct OnWire {
     pub(crate) bytes: usize,
 }
 
-/// What a frame would be on a wire, where large frames go in segments.
+/// Computes the size that a frame would have on a physical network.
 pub(crate) fn on_wire(frame: &[u8]) -> OnWire {
     let whole = frame.len().saturating_sub(OFFLOAD_HEADER);
     let one = OnWire { packet: whole.saturating_sub(ETHERNET_HEADER) as u32, bytes: whole };
@@ -118,12 +116,11 @@ pub(crate) fn on_wire(frame: &[u8]) -> OnWire {
     OnWire { packet: (headers - ETHERNET_HEADER + segment.min(payload)) as u32, bytes: payload + segments * headers }
 }
 
-/// What is to be delivered in place of a frame for a bit of its payload to be flipped: mostly one
-/// frame; nothing if there is no payload that we know how to damage.
+/// Flips one payload bit. Returns the frames to deliver instead, usually one, or `None` if there is no payload to
+/// corrupt.
 ///
-/// To be noticed, the damage needs a complete checksum that was right before: one left to be
-/// completed would be made to fit the damaged packet. The kernel completes those of a large frame
-/// whatever its header says, so one that is to be damaged goes in segments.
+/// Detectable corruption needs a checksum completed before the flip, because an offloaded one would match the corrupt
+/// data. The kernel always recomputes the checksums of a large frame, so such a frame is segmented here.
 pub(crate) fn damaged(frame: &[u8], flip: Flip) -> Option<Vec<Box<[u8]>>> {
     let layout = layout(frame).filter(|layout| layout.payload < layout.end)?;
     let bit = flip.place.below((layout.end - layout.payload) as u64 * 8) as usize;
@@ -140,7 +137,7 @@ pub(crate) fn damaged(frame: &[u8], flip: Flip) -> Option<Vec<Box<[u8]>>> {
         if frame[0] & NEEDS_CHECKSUM != 0 || unsummed {
             complete_checksum(&mut frame, &layout);
         }
-        // Nor is anybody to believe that it has been checked already.
+        // Also clear the flag that marks the checksum as already verified.
         frame[0] = 0;
         frame[layout.payload + offset] ^= mask;
         return Some(vec![frame]);
@@ -150,8 +147,8 @@ pub(crate) fn damaged(frame: &[u8], flip: Flip) -> Option<Vec<Box<[u8]>>> {
     Some(segments)
 }
 
-/// Flips bits of one byte, and sets the checksum right by the difference (RFC 1624, equation 3)
-/// unless there is none or it is yet to be completed.
+/// Flips bits of one byte and updates the checksum incrementally (RFC 1624, equation 3), unless it is absent or
+/// offloaded.
 fn flip_unnoticed(frame: &mut [u8], layout: &Layout, at: usize, mask: u8) {
     frame[at] ^= mask;
     let field = checksum_at(layout);
@@ -168,7 +165,7 @@ fn flip_unnoticed(frame: &mut [u8], layout: &Layout, at: usize, mask: u8) {
     frame[field..field + 2].copy_from_slice(&checksum.to_be_bytes());
 }
 
-/// The packets that a large frame stands for, each whole and with its checksums.
+/// Splits an offloaded frame into complete packets with checksums.
 fn segments(frame: &[u8], layout: &Layout, segment: usize) -> Vec<Box<[u8]>> {
     let payload = &frame[layout.payload..layout.end];
     let count = payload.len().div_ceil(segment);
@@ -189,7 +186,7 @@ fn segments(frame: &[u8], layout: &Layout, segment: usize) -> Vec<Box<[u8]>> {
         if layout.protocol == TCP {
             let sequence = double_word(header, 4).wrapping_add((number * segment) as u32);
             header[4..8].copy_from_slice(&sequence.to_be_bytes());
-            // The end of what was sent, and of the stream, is that of the last one.
+            // FIN and PSH belong only on the last segment, and CWR on the first.
             header[13] &= if number + 1 < count { !(FIN | PSH) } else { 0xff };
             header[13] &= if number > 0 { !CWR } else { 0xff };
         } else {
@@ -228,18 +225,17 @@ pub(crate) type ResetFrame = [u8; IP + 20 + TCP_HEADER];
 pub(crate) struct Resets {
     /// For the host that sent the segment.
     pub(crate) to_sender: ResetFrame,
-    /// For the host that was to get it; none if the segment was the first of its connection.
+    /// For the segment's destination. `None` if the segment was the first of its connection.
     pub(crate) to_receiver: Option<ResetFrame>,
 }
 
-/// Whether a frame is a TCP segment that a reset can answer: any but a reset.
+/// Whether a frame is a TCP segment other than a reset.
 pub(crate) fn can_be_reset(frame: &[u8]) -> bool {
     layout(frame).is_some_and(|layout| layout.protocol == TCP && frame[layout.transport + 13] & RST == 0)
 }
 
-/// The resets that answer a segment. Both are believed only if their sequence number is just what
-/// the receiver expects next (RFC 5961): for the sender what it acknowledges, for the receiver what
-/// this segment starts with.
+/// Forges the resets for a segment. A reset is accepted only with the exact next expected sequence number (RFC 5961).
+/// For the sender that is the segment's acknowledgement number, and for the receiver its sequence number.
 pub(crate) fn resets(frame: &[u8]) -> Option<Resets> {
     let layout = layout(frame).filter(|layout| layout.protocol == TCP)?;
     let tcp = layout.transport;
@@ -259,7 +255,7 @@ pub(crate) fn resets(frame: &[u8]) -> Option<Resets> {
 /// on to its receiver.
 fn forge(segment: &[u8], tcp: usize, back: bool, sequence: u32, acknowledgement: u32) -> ResetFrame {
     let mut frame = [0; IP + 20 + TCP_HEADER];
-    // Destination and source, of a length each, stand next to each other in all three headers.
+    // Source and destination are adjacent and of equal length in all three headers.
     let mut ends = |to: usize, from: usize, length: usize| {
         let (first, second) = if back { (length, 0) } else { (0, length) };
         frame[to..to + length].copy_from_slice(&segment[from + first..from + first + length]);

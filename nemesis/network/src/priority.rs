@@ -1,19 +1,19 @@
-//! Getting the forwarding thread onto a processor soon after a frame has come or is due.
+//! Reduces the scheduling latency of the forwarding thread.
 #![expect(unsafe_code, reason = "sched_setattr has no safe wrapper")]
 
 use std::io;
 
-/// The least the kernel grants.
+/// The shortest time slice that the kernel allows.
 const SLICE_NANOS: u64 = 100_000;
 
-/// Asks for short turns for the calling thread: it forwards for microseconds at a time, and a
-/// thread that asks for short turns is let in before one that takes long ones (the kernel's EEVDF
-/// scheduler since Linux 6.12; before, this changes nothing). It gets no larger share by this, and
-/// needs no privilege. On a crowded machine it mostly makes delayed frames less late: p99 over nine
-/// runs without 0.2 to 6 ms, over five with 0.1 to 3.3 ms, medians alike.
+/// Requests a short time slice for the calling thread, which runs for only microseconds at a time.
+///
+/// Since Linux 6.12, the EEVDF scheduler runs such threads sooner; older kernels ignore the request. It needs no
+/// privilege and does not increase the thread's CPU share. On a loaded machine, the p99 lateness of delayed frames was
+/// 0.2 to 6 ms without it (nine runs) and 0.1 to 3.3 ms with it (five runs). The medians were similar.
 ///
 /// # Errors
-/// If the kernel refuses, which leaves things as they were.
+/// If the kernel refuses. Scheduling is then unchanged.
 pub(crate) fn ask_for_short_turns() -> io::Result<()> {
     // SAFETY: all zeroes is a valid value of this plain C struct.
     let mut attributes: libc::sched_attr = unsafe { std::mem::zeroed() };
@@ -24,7 +24,7 @@ pub(crate) fn ask_for_short_turns() -> io::Result<()> {
         return Err(io::Error::last_os_error());
     }
     attributes.sched_runtime = SLICE_NANOS;
-    // SAFETY: the pointer is that of a live sched_attr, which the kernel only reads and which says
+    // SAFETY: the pointer is that of a live sched_attr, which the kernel only reads and which holds
     // its own size; thread 0 is the calling one.
     if unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) } < 0 {
         return Err(io::Error::last_os_error());
@@ -36,7 +36,7 @@ pub(crate) fn ask_for_short_turns() -> io::Result<()> {
 mod tests {
     #[test]
     fn short_turns_are_free_to_ask_for() {
-        // On a thread of its own, which takes the change with it.
+        // Use a temporary thread, so that the change affects no other test.
         std::thread::spawn(|| super::ask_for_short_turns().unwrap()).join().unwrap();
     }
 }

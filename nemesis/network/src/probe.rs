@@ -1,8 +1,7 @@
-//! Who reaches whom, measured from inside the hosts.
+//! Measures connectivity from inside the hosts.
 //!
-//! The prober owns one UDP socket in every host's network namespace, so it sees both ends of each
-//! link and measures every direction by itself: no reply is needed. It knows nothing of rules; the
-//! caller compares what was measured with what was asked for.
+//! The prober has a UDP socket in every host's network namespace, so it measures each direction independently, without
+//! replies. It does not know the rules; the caller compares the results with them.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -32,13 +31,12 @@ const SPACING: Duration = Duration::from_millis(2);
 /// Datagrams read from one socket before the others get their turn.
 const READS_PER_TURN: usize = 64;
 
-/// Sends probes between hosts and sees which arrive.
+/// Sends probes between hosts and records their arrival.
 #[derive(Debug)]
 pub struct Prober {
     names: Vec<String>,
     pub(crate) hosts: Vec<Host>,
-    /// The number of the last round. Held while a round runs: rounds don't overlap, and what is
-    /// late from one is not taken for the next.
+    /// The number of the last round, which distinguishes late probes. The lock serializes rounds.
     round: Mutex<u64>,
 }
 
@@ -49,18 +47,18 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Where it is reached.
+    /// The address of the host's probe socket.
     pub(crate) fn address(&self) -> SocketAddr {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Prober {
-    /// A prober over these hosts: name, a socket made in that host's network namespace and bound
-    /// to 0.0.0.0:[`PROBE_PORT`] (or any other port), and the host's address on the fabric.
+    /// Creates a prober. Each host is given as its name, a socket in its network namespace bound to
+    /// 0.0.0.0:[`PROBE_PORT`] (or any other port), and its address on the fabric.
     ///
     /// # Errors
-    /// If a socket can't be prepared: made non-blocking, or told to note when datagrams arrive.
+    /// If non-blocking mode or receive timestamps cannot be enabled.
     pub fn new(sockets: Vec<(String, UdpSocket, Ipv4Addr)>) -> io::Result<Prober> {
         let mut names = Vec::with_capacity(sockets.len());
         let mut hosts = Vec::with_capacity(sockets.len());
@@ -71,7 +69,7 @@ impl Prober {
             names.push(name);
             hosts.push(Host { socket, address: Mutex::new(address) });
         }
-        // Rounds of another prober on the same hosts, before this one, had other numbers.
+        // Avoid the round numbers of any earlier prober on the same hosts.
         let first = since_epoch().as_nanos() as u64;
         Ok(Prober { names, hosts, round: Mutex::new(first) })
     }
@@ -81,7 +79,7 @@ impl Prober {
         &self.names
     }
 
-    /// A host, given by its place in the list, is reached at another address from now on.
+    /// Updates the address of the host with the given index.
     pub fn set_address(&self, host: usize, address: Ipv4Addr) {
         if let Some(host) = self.hosts.get(host) {
             host.address.lock().unwrap_or_else(PoisonError::into_inner).set_ip(address.into());
@@ -96,12 +94,11 @@ impl Prober {
         self.probe(&links, wait)
     }
 
-    /// Probes these links `(from, to)`, given as places in the list of hosts, with up to three
-    /// datagrams each; one that arrives is enough. Returns as soon as something has arrived over
-    /// every link, and `wait` after the last datagram was sent if not: give more than the longest
-    /// delay on the links. Blocks the calling thread; rounds of several threads take turns.
+    /// Probes the links `(from, to)`, given as host indices, with up to three datagrams each. Blocks until every link
+    /// has delivered one, or until `wait` after the last send; `wait` should exceed the longest delay. Concurrent
+    /// rounds are serialized.
     ///
-    /// What can't be sent or read (a host being torn down, no route) counts as not arrived.
+    /// A probe that cannot be sent or read, for example without a route, counts as lost.
     ///
     /// # Panics
     /// If a link is not between two different hosts of this prober.
@@ -122,7 +119,7 @@ impl Prober {
         round.matrix
     }
 
-    /// The number of a new round, whose turn it is while this is held.
+    /// Starts a new round. The guard holds its number and excludes other rounds.
     pub(crate) fn next_round(&self) -> MutexGuard<'_, u64> {
         let mut number = self.round.lock().unwrap_or_else(PoisonError::into_inner);
         *number = number.wrapping_add(1);
@@ -137,14 +134,14 @@ impl Prober {
         }
     }
 
-    /// Takes in what arrives until every link has been reached (true) or it is `until`.
+    /// Receives probes until the deadline. Returns `true` as soon as every link has delivered one.
     fn listen(&self, round: &mut Round, until: Instant) -> bool {
         let mut waited_on: Vec<_> =
             self.hosts.iter().map(|host| PollFd::new(host.socket.as_fd(), PollFlags::POLLIN)).collect();
         while round.missing > 0 {
             let left = until.saturating_duration_since(Instant::now());
             match ppoll(&mut waited_on, Some(TimeSpec::from_duration(left)), None) {
-                // Looked at once more when the time is up: we may not have had the processor.
+                // Poll once more after the deadline, in case this thread was descheduled.
                 Ok(0) if left.is_zero() => return false,
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => {
@@ -183,7 +180,7 @@ impl Prober {
     }
 }
 
-/// When the kernel says a datagram arrived, which spares the figure our own reading's delay.
+/// A datagram's kernel receive timestamp, which excludes our own delay in reading it.
 pub(crate) fn arrival(control: nix::Result<impl Iterator<Item = ControlMessageOwned>>) -> Duration {
     let stamp = control.ok().and_then(|mut messages| {
         messages.find_map(|message| match message {
@@ -194,7 +191,7 @@ pub(crate) fn arrival(control: nix::Result<impl Iterator<Item = ControlMessageOw
     stamp.unwrap_or_else(since_epoch)
 }
 
-/// The wall clock, which is the one the kernel stamps datagrams by.
+/// The wall-clock time, which the kernel also uses for receive timestamps.
 pub(crate) fn since_epoch() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
@@ -202,7 +199,7 @@ pub(crate) fn since_epoch() -> Duration {
 /// One round of probing.
 struct Round {
     number: u64,
-    /// When each attempt was sent, by place of the link.
+    /// The send time of each attempt, by link index.
     sent: Vec<[Option<Duration>; ATTEMPTS]>,
     matrix: Matrix,
     /// Links not reached yet.
@@ -234,7 +231,7 @@ impl Round {
     }
 }
 
-/// What a probe carries: which one it is.
+/// The payload that identifies a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Datagram {
     round: u64,
@@ -257,7 +254,7 @@ impl Datagram {
         bytes
     }
 
-    /// Nothing if these bytes are not a probe.
+    /// Returns `None` if the bytes are not a probe.
     fn decode(bytes: &[u8]) -> Option<Datagram> {
         let bytes: &[u8; Datagram::SIZE] = bytes.try_into().ok()?;
         let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
@@ -308,7 +305,7 @@ mod tests {
     fn a_silent_link_is_found_out_after_the_wait() {
         let listener = UdpSocket::bind("127.77.1.1:0").unwrap();
         let deaf = UdpSocket::bind("127.77.1.2:0").unwrap();
-        // Its datagrams go to an address where nobody listens.
+        // Probes for the second host go to an unbound address.
         let prober = Prober::new(vec![
             ("listener".to_owned(), listener, Ipv4Addr::new(127, 77, 1, 1)),
             ("deaf".to_owned(), deaf, Ipv4Addr::new(127, 77, 1, 2)),

@@ -1,7 +1,7 @@
-//! What a link does to a frame: rules, and the pure decision made for each frame.
+//! The pure decision that a link's rule makes for each frame.
 //!
-//! Knows nothing of sockets, clocks or threads. A new kind of harm is a field of [`Rule`], a line
-//! in [`decide`] and, if it does something new to a frame, a field of [`Delivery`].
+//! This module uses no sockets, clocks or threads. A new fault needs a field in [`Rule`], a case in [`decide`] and, if
+//! it affects frames in a new way, a field in [`Delivery`].
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ pub struct Link {
     pub to: PortId,
 }
 
-/// What is to be known of a frame to decide about it.
+/// The properties of a frame that a decision depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Its number on its link, from 0.
+    /// The frame's sequence number on its link, starting at 0.
     pub number: u64,
-    /// The size of its IP packet on a wire, in bytes.
+    /// The size of its IP packet after segmentation, in bytes.
     pub packet: u32,
-    /// Whether it is a TCP segment that a reset can answer.
+    /// Whether the frame is a TCP segment other than a reset.
     pub is_tcp: bool,
-    /// How long the link's rule has been in force.
+    /// How long the link's rule has been active.
     pub age: Duration,
 }
 
@@ -39,53 +39,53 @@ impl Seen {
     }
 }
 
-/// What becomes of one frame.
+/// The action to take on a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is never delivered.
+    /// Drop the frame.
     Drop(Cause),
-    /// It is never delivered, and both ends of its TCP connection are told that it is gone.
+    /// Drop the frame and reset both ends of its TCP connection.
     Reset,
-    /// It is delivered.
+    /// Deliver the frame.
     Deliver(Delivery),
 }
 
-/// Why a frame is dropped.
+/// The reason for dropping a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// The link is cut.
     Cut,
     /// The link flaps and is cut at the moment.
     Flap,
-    /// By chance.
+    /// Random loss.
     Loss,
-    /// It is too large.
+    /// The packet exceeds the size limit.
     BlackHole,
 }
 
-/// How a frame is delivered. The default is at once and untouched.
+/// The faults applied to a delivered frame. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delivery {
-    /// How long it is held back.
+    /// The delay before delivery.
     pub after: Duration,
-    /// Whether that is longer than those before and after it, to let them overtake.
+    /// Whether the delay was extended to reorder the frame.
     pub reordered: bool,
-    /// Whether it is delivered twice.
+    /// Whether the frame is duplicated.
     pub twice: bool,
-    /// The bit that is flipped in it, if it has payload.
+    /// The bit to flip, if the frame has a payload.
     pub flip: Option<Flip>,
 }
 
 /// A bit to be flipped in the payload of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flip {
-    /// Which one: a number of 64 bits, to be taken as a fraction of the payload's length.
+    /// The bit's position, as a 64-bit fraction of the payload's length.
     pub place: Decision,
-    /// Whether the checksum is made right again.
+    /// Whether the checksum is updated to hide the corruption.
     pub unnoticed: bool,
 }
 
-/// What a decision is about: the first word of its key.
+/// The kinds of random decision, used as the first word of their keys.
 mod decision {
     pub(super) const LOSS: u64 = 1;
     pub(super) const DELAY: u64 = 2;
@@ -96,11 +96,10 @@ mod decision {
     pub(super) const BIT: u64 = 7;
 }
 
-/// What `rule` does to a frame of `link`.
+/// Decides the action that `rule` takes on a frame of `link`.
 ///
-/// Pure: equal arguments give equal verdicts, whatever other frames or links did. Chance is drawn
-/// from `seed`, the fabric's, by the key (what is decided, link, frame number) and nothing else:
-/// the same frames meet the same fate, and one harm more on a link leaves the others as they were.
+/// This is a pure function. Each random choice depends only on `seed` and the key (kind of decision, link, frame
+/// number), so adding a fault to a link leaves the decisions of the others unchanged.
 pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
     let draw = |what| seed.decide(&[what, link.from.index() as u64, link.to.index() as u64, seen.number]);
     let happens = |what, share: u32| share > 0 && draw(what).below(u64::from(ALL)) < u64::from(share);
@@ -132,7 +131,7 @@ pub fn decide(rule: &Rule, seed: Seed, link: Link, seen: &Seen) -> Verdict {
     Verdict::Deliver(Delivery { after: after.saturating_add(extra), reordered, twice, flip })
 }
 
-/// In nanoseconds; more than fits is for ever.
+/// Converts to nanoseconds, saturating.
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -1,21 +1,20 @@
-//! What passes of a link that carries only so many bits a second. Pure: time is a number of
-//! nanoseconds.
+//! Rate limiting for a link. No I/O: the caller supplies the time in nanoseconds.
 
-/// Bytes that may wait before a link of low rate.
+/// The queue capacity of a slow link, in bytes.
 const QUEUE: u64 = 64 << 10;
-/// Nanoseconds' worth of its rate that may wait before any other.
+/// The queue capacity of a faster link, in nanoseconds of transmission time.
 const PATIENCE: u64 = 100_000_000;
 
-/// A link with a queue before it: frames leave it one after the other, each taking its time.
+/// Models a link that transmits queued frames one at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Shaper {
-    /// When the last frame has left.
+    /// When the last queued frame finishes transmitting.
     free_at: u64,
 }
 
 impl Shaper {
-    /// When a frame of so many bytes has left the link of `rate` bits a second, or nothing if it
-    /// finds the queue full.
+    /// Queues a frame on a link of `rate` bits per second. Returns when its transmission ends, or `None` if the queue
+    /// is full.
     pub(crate) fn admit(&mut self, now: u64, bytes: usize, rate: u64) -> Option<u64> {
         let rate = rate.max(1);
         let starts = self.free_at.max(now);
@@ -48,10 +47,10 @@ mod tests {
         // 1000 bytes at a megabit a second take 8 ms.
         assert_eq!(link.admit(0, 1000, MEGABIT), Some(8_000_000));
         assert_eq!(link.admit(1_000_000, 1000, MEGABIT), Some(16_000_000));
-        assert_eq!(link.admit(50_000_000, 1000, MEGABIT), Some(58_000_000), "what was not used is gone");
+        assert_eq!(link.admit(50_000_000, 1000, MEGABIT), Some(58_000_000), "idle time earns no credit");
     }
 
-    /// Whatever is sent how fast, what leaves within a time is what the rate allows.
+    /// The output never exceeds the rate, regardless of the offered load.
     #[test]
     fn the_rate_is_kept_and_the_queue_is_bounded() {
         for rate in [1, 56_000, MEGABIT, 1000 * MEGABIT] {

@@ -1,7 +1,6 @@
-//! Packet sockets: opening them, and reading and writing frames in batches.
+//! Opens packet sockets, and reads and writes frames in batches.
 //!
-//! The only module of the switch that talks to the kernel without a safe wrapper, because none
-//! reuses its buffers and headers from call to call as this must to stay cheap.
+//! This module makes raw system calls, because no safe wrapper reuses its buffers and headers between calls.
 #![expect(unsafe_code, reason = "packet socket options and batched reads and writes have no safe wrapper")]
 
 use std::io;
@@ -9,8 +8,8 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use crate::frame::FRAME_LIMIT;
 
-/// What we ask of the kernel for each direction of a port. A full TCP window of large frames must
-/// fit while the forwarding thread waits for its turn.
+/// The requested size of a port's send and receive buffers. A full TCP window of large frames must fit while the
+/// forwarding thread is descheduled.
 const SOCKET_BUFFER: libc::c_int = 8 << 20;
 
 /// A raw packet socket bound to one interface.
@@ -30,18 +29,18 @@ impl PacketSocket {
         if fd < 0 {
             return Err(("make a packet socket, which needs CAP_NET_RAW and AF_PACKET", io::Error::last_os_error()));
         }
-        // SAFETY: the call above succeeded, so the descriptor is open and nobody else has it.
+        // SAFETY: the call above succeeded, so the descriptor is open and has no other owner.
         let socket = PacketSocket { fd: unsafe { OwnedFd::from_raw_fd(fd) } };
 
         // Offloaded large frames and unfinished checksums pass through whole.
         socket.set(libc::SOL_PACKET, libc::PACKET_VNET_HDR, 1).map_err(|e| ("PACKET_VNET_HDR", e))?;
-        // What leaves by the interface is not received back: should the namespace send something of
-        // its own there, it is none of our hosts'. (Our own sends, by the bypass below, never are.)
+        // Ignore frames that the switch's namespace itself sends on the interface. Our own sends bypass the qdisc and
+        // are never looped back.
         socket.set(libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING, 1).map_err(|e| ("PACKET_IGNORE_OUTGOING", e))?;
-        // Straight to the interface. The queue before it would cost time, and the one a veth has from
-        // its peer coming up until a kernel worker has noticed swallows frames and reports success.
+        // Bypass the qdisc. It adds latency, and a veth's qdisc silently drops frames until a kernel worker has noticed
+        // that the peer is up.
         socket.set(libc::SOL_PACKET, libc::PACKET_QDISC_BYPASS, 1).map_err(|e| ("PACKET_QDISC_BYPASS", e))?;
-        // Beyond the system's limit where we may (root), else up to it.
+        // Root may exceed the system's limit; other users are capped at it.
         for (force, plain) in [(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF), (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF)] {
             if socket.set(libc::SOL_SOCKET, force, SOCKET_BUFFER).is_err() {
                 socket.set(libc::SOL_SOCKET, plain, SOCKET_BUFFER).map_err(|e| ("size the socket's buffers", e))?;
@@ -68,8 +67,7 @@ impl PacketSocket {
         Ok(socket)
     }
 
-    /// How many frames the kernel has thrown away for want of room in the receive buffer since
-    /// the last time this was asked.
+    /// The number of frames dropped on a full receive buffer since the last call.
     pub(crate) fn take_missed(&self) -> u64 {
         let mut stats = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
         let mut length = size_of::<libc::tpacket_stats>() as libc::socklen_t;
@@ -120,7 +118,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Room for `size` frames of any size.
+    /// Allocates buffers for `size` frames of maximum length.
     pub(crate) fn new(size: usize) -> Batch {
         let no_buffer = libc::iovec { iov_base: std::ptr::null_mut(), iov_len: 0 };
         Batch {
@@ -130,24 +128,24 @@ impl Batch {
         }
     }
 
-    /// How many frames one read can give.
+    /// The maximum number of frames per read.
     pub(crate) fn size(&self) -> usize {
         self.buffers.len()
     }
 
-    /// Reads the frames that wait at `socket`, at most [`size`](Self::size), and says how many.
+    /// Reads up to [`size`](Self::size) pending frames, and returns their number.
     ///
     /// # Errors
-    /// `WouldBlock` if none waits; else whatever the interface has come to.
+    /// `WouldBlock` if none is pending, or the interface's error.
     pub(crate) fn receive(&mut self, socket: &PacketSocket) -> io::Result<usize> {
-        // Set anew for each read: the pointers then never outlive a move of the vectors.
+        // Reset the pointers for each read, so that they can never be stale.
         for ((buffer, iovec), header) in self.buffers.iter_mut().zip(&mut self.iovecs).zip(&mut self.headers) {
             *iovec = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
             header.msg_hdr.msg_iov = iovec;
             header.msg_hdr.msg_iovlen = 1;
         }
         // SAFETY: every header points to one iovec, and every iovec to a buffer of its own of the
-        // length it says; all are owned by `self` and untouched during the call.
+        // stated length; all are owned by `self` and untouched during the call.
         let received = unsafe {
             libc::recvmmsg(
                 socket.fd.as_raw_fd(),
@@ -165,7 +163,7 @@ impl Batch {
         &self.buffers[i][..self.headers[i].msg_len as usize]
     }
 
-    /// Whether frame `i` of the last read was larger than any we know of, and lost its end.
+    /// Whether frame `i` of the last read did not fit in its buffer.
     pub(crate) fn is_truncated(&self, i: usize) -> bool {
         self.headers[i].msg_hdr.msg_flags & libc::MSG_TRUNC != 0
     }
@@ -183,10 +181,10 @@ impl Sender {
         Sender { headers: Vec::with_capacity(size), iovecs: Vec::with_capacity(size) }
     }
 
-    /// Writes frames to `socket` in order and says how many the kernel took.
+    /// Writes frames in order, and returns how many the kernel accepted.
     ///
     /// # Errors
-    /// Of the first frame, when the kernel didn't take even that.
+    /// If the kernel refused the first frame.
     pub(crate) fn send<'a>(
         &mut self,
         socket: &PacketSocket,

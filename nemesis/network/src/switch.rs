@@ -38,9 +38,9 @@ pub enum FabricError {
     Interface {
         /// The interface.
         interface: String,
-        /// What was being done.
+        /// The step that failed.
         step: &'static str,
-        /// What the kernel said.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The file for the capture could not be made.
@@ -48,15 +48,15 @@ pub enum FabricError {
     Capture {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The forwarding thread could not be set up.
     #[error("can't start the fabric's forwarding thread ({step}): {source}")]
     Thread {
-        /// What was being done.
+        /// The step that failed.
         step: &'static str,
-        /// What the kernel said.
+        /// The OS error.
         source: std::io::Error,
     },
 }
@@ -72,12 +72,12 @@ pub struct Fabric {
 }
 
 impl Fabric {
-    /// Opens the ports in the calling thread's network namespace and starts to forward between
-    /// them, all links open. `seed` is what decisions about frames will be drawn from.
+    /// Opens the ports in the calling thread's network namespace and starts forwarding, with all links open. `seed`
+    /// determines the per-frame decisions.
     ///
     /// # Errors
-    /// If ports can't be told apart, or an interface can't be opened (missing, no CAP_NET_RAW in
-    /// the namespace, no AF_PACKET in the kernel), or a thread or the capture can't be started.
+    /// If the ports are not distinct, an interface cannot be opened (it is missing, or CAP_NET_RAW or AF_PACKET is
+    /// unavailable), or a thread or the capture cannot be started.
     pub fn start(ports: Vec<PortSpec>, seed: Seed) -> Result<Fabric, FabricError> {
         Fabric::start_with(ports, seed, &Options::default())
     }
@@ -126,8 +126,7 @@ impl Fabric {
         self.links.clone()
     }
 
-    /// Whether the forwarding thread is still at work. When it is not, no frame passes: a fault of
-    /// the harness, not of the target.
+    /// Whether the forwarding thread is running. If not, no frames pass, which is a harness failure.
     pub fn is_running(&self) -> bool {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
@@ -140,7 +139,7 @@ impl Fabric {
     fn end(&mut self) {
         let Some(thread) = self.thread.take() else { return };
         if let Err(error) = self.stop.write(1) {
-            // Can't happen to an eventfd written once; joining would then hang, so don't.
+            // A single write to an eventfd cannot fail. If it did, joining would hang.
             tracing::error!(%error, "the fabric's thread can't be told to stop");
             return;
         }

@@ -1,4 +1,4 @@
-//! The end of a longer cable: an interface whose frames somebody carries elsewhere.
+//! A tunnel endpoint: an interface whose frames the caller relays to another machine.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -17,14 +17,14 @@ use crate::socket::{Batch, PacketSocket};
 
 /// Frames read at once.
 const BATCH: usize = 32;
-/// How often it is looked whether the wire has been cut, in milliseconds.
+/// How often to check whether the tunnel was closed, in milliseconds.
 const GLANCE: u16 = 100;
-/// How often a frame is tried again while the receiver's backlog is full, and how long after.
+/// The number of send attempts while the receiver's backlog is full, and the delay between them.
 const RETRIES: u32 = 20;
 const PAUSE: Duration = Duration::from_micros(100);
 
-/// An interface, and the frames that come and go by it. What a frame is here has the header that says what is left to do
-/// in segmentation and checksums; the other end's [`put`](Wire::put) takes it as it is.
+/// One end of an Ethernet tunnel. Frames include the virtio offload header, and can be passed unchanged to the other
+/// end's [`put`](Wire::put).
 #[derive(Debug)]
 pub struct Wire {
     socket: PacketSocket,
@@ -32,20 +32,19 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Opens an interface of the calling thread's network namespace.
+    /// Opens an interface in the calling thread's network namespace.
     ///
     /// # Errors
-    /// If there is none of this name, or packet sockets can't be had.
+    /// If the interface does not exist, or packet sockets are unavailable.
     pub fn open(interface: &str) -> Result<Wire, FabricError> {
         let failed = |(step, source)| FabricError::Interface { interface: interface.into(), step, source };
         Ok(Wire { socket: PacketSocket::open(interface).map_err(failed)?, cut: AtomicBool::new(false) })
     }
 
-    /// Hands on all frames that arrive at the interface, some at a time and in order, until it is [cut](Wire::cut) or
-    /// nobody takes them.
+    /// Passes incoming frames to `sink` in ordered batches, until the tunnel is [closed](Wire::cut).
     ///
     /// # Errors
-    /// Of whoever takes them, or of the interface.
+    /// If `sink` or the interface fails.
     pub fn carry(&self, mut take: impl FnMut(&mut dyn Iterator<Item = &[u8]>) -> io::Result<()>) -> io::Result<()> {
         let mut batch = Batch::new(BATCH);
         while !self.cut.load(Ordering::Relaxed) {
@@ -64,7 +63,7 @@ impl Wire {
         Ok(())
     }
 
-    /// Puts a frame on the interface. One that finds no room is lost, as on any network.
+    /// Sends a frame on the interface. It is dropped if the buffers stay full, as on any network.
     pub fn put(&self, frame: &[u8]) {
         for _ in 0..RETRIES {
             match send(self.socket.as_fd().as_raw_fd(), frame, MsgFlags::MSG_DONTWAIT) {
@@ -74,13 +73,13 @@ impl Wire {
         }
     }
 
-    /// Ends whoever [carries](Wire::carry) its frames.
+    /// Makes [`carry`](Wire::carry) return.
     pub fn cut(&self) {
         self.cut.store(true, Ordering::Relaxed);
     }
 }
 
-/// Who a frame of a [`Wire`] is for, if it carries IPv4.
+/// The destination address of a [`Wire`] frame, if it holds an IPv4 packet.
 pub fn receiver(frame: &[u8]) -> Option<Ipv4Addr> {
     const KIND: usize = 12;
     const IPV4: [u8; 2] = [8, 0];

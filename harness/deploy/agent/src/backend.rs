@@ -15,7 +15,7 @@ use crate::server::kernel_clocks;
 use crate::sync::lock;
 use crate::time::now;
 
-/// A world as a back end.
+/// A backend whose nodes run under agents started by the given launcher.
 pub struct Far(pub &'static dyn World);
 
 impl Backend for Far {
@@ -70,7 +70,7 @@ impl Backend for Far {
         let wanted = |place: usize, host: &HostSpec| Wanted {
             world: self.name().into(),
             host: host.name.clone(),
-            // Clients stay here.
+            // Client hosts stay on the controller's machine.
             place: host.node.then(|| self.0.place(place, &host.name, &options.places)).flatten(),
             network,
             again: None,
@@ -83,7 +83,7 @@ impl Backend for Far {
     }
 }
 
-/// A harness for which agents are started.
+/// A sandboxed harness, together with the broker that launches its agents.
 struct Brokered {
     inside: Box<dyn Inside>,
     broker: Mutex<Option<Arc<Broker>>>,
@@ -100,7 +100,7 @@ impl Inside for Brokered {
 
     fn wait(&self) -> Result<ExitStatus, Error> {
         let status = self.inside.wait();
-        // Without a harness there is nobody to start agents for, and the last one sees to it that they are gone.
+        // The harness has exited. Dropping the last reference to the broker waits for the agents to exit.
         drop(lock(&self.broker).take());
         status
     }

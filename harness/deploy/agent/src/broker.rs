@@ -1,8 +1,8 @@
-//! The broker: starts agents from outside the sandbox, where containers, machines and networks can be reached.
+//! The broker launches agents from outside the sandbox, where container engines, VMs and networks are reachable.
 //!
-//! The harness asks it over a socket, in a folder that only this user can enter: one connection for each agent. From
-//! then on that connection is the standard input and output of the command that leads to the agent. The broker looks at
-//! nothing that passes, and waits until the command has ended.
+//! The harness opens one connection per agent to a socket in a directory private to this user. After the request, the
+//! connection becomes the standard input and output of the launch command. The broker does not inspect the traffic; it
+//! only waits for the command to exit.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -24,20 +24,20 @@ use crate::launcher::{Wanted, World};
 use crate::protocol::stream::FAILED;
 use crate::sync::lock;
 
-/// How long a command may take to end when its agent has nobody to talk to.
+/// How long a launch command may take to exit after its agent is disconnected.
 const GRACE: Duration = Duration::from_secs(5);
-/// How often it is looked whether it has.
+/// How often to check whether a command has exited.
 const GLANCE: Duration = Duration::from_millis(10);
-/// So much of what a command has said on standard error is told: the first of it says why.
+/// How many bytes of a command's standard error are reported. The cause is usually at the start.
 const FIRST_WORDS: usize = 400;
 
-/// Starts agents for all runs of this program, as long as there are any.
+/// Launches agents for all runs of this process, and lives as long as any of them.
 pub(crate) struct Broker {
     folder: PathBuf,
     over: Arc<AtomicBool>,
-    /// Commands that have not ended.
+    /// The number of launch commands still running.
     running: Arc<AtomicUsize>,
-    /// Removes the folder if this program is killed.
+    /// Removes the directory if this process is killed.
     heir: Option<Child>,
     launchers: Arc<Launchers>,
 }
@@ -48,10 +48,10 @@ type Launchers = Mutex<BTreeMap<&'static str, &'static dyn World>>;
 static BROKER: Mutex<Weak<Broker>> = Mutex::new(Weak::new());
 
 impl Broker {
-    /// The one of this program.
+    /// Returns this process's broker, starting it if necessary.
     ///
     /// # Errors
-    /// If its folder or socket can't be made.
+    /// If its directory or socket cannot be created.
     pub(crate) fn get() -> io::Result<Arc<Broker>> {
         let mut known = lock(&BROKER);
         if let Some(broker) = known.upgrade() {
@@ -59,7 +59,7 @@ impl Broker {
         }
         sweep();
         let folder = own_folder()?;
-        // It is this process's alone, and nobody else may have made it: that fails.
+        // The directory must be private to this process, so fail if it already exists.
         DirBuilder::new().mode(0o700).create(&folder)?;
         let listener = UnixListener::bind(folder.join(SOCKET))?;
         let broker = Arc::new(Broker {
@@ -95,23 +95,23 @@ impl Broker {
 }
 
 impl Drop for Broker {
-    /// Waits until nothing is left.
+    /// Waits for the launch commands to exit, then removes the directory.
     fn drop(&mut self) {
         self.over.store(true, Ordering::SeqCst);
-        // So that the listener looks.
+        // Wake the listener so that it sees the flag.
         let _ = UnixStream::connect(self.folder.join(SOCKET));
         let deadline = Instant::now() + GRACE * 2;
         while self.running.load(Ordering::SeqCst) > 0 && Instant::now() < deadline {
             thread::sleep(GLANCE);
         }
         let _ = fs::remove_dir_all(&self.folder);
-        // Waiting closes its input.
+        // `wait` closes the cleaner's standard input.
         let _ = self.heir.as_mut().map(Child::wait);
     }
 }
 
-/// A process that removes a folder when its input ends, as that does with this program: the disks of machines are in it.
-/// Where there is none, the next broker [sweeps](sweep).
+/// Spawns a process that removes the directory, which holds VM disks, when this process exits and closes its input. If
+/// that fails, the next broker [removes the directory](sweep).
 fn heir(folder: &Path) -> io::Result<Child> {
     let mut command = Command::new("sh");
     command.args(["-c", r#"read -r nothing; rm -rf -- "$0""#]).arg(folder).process_group(0);
@@ -120,16 +120,16 @@ fn heir(folder: &Path) -> io::Result<Child> {
 
 const SOCKET: &str = "socket";
 
-/// The folder of a controller's broker. Sockets have short paths.
+/// The directory of a controller's broker. The name is short because socket paths are limited in length.
 fn folder_of(controller: &str) -> PathBuf {
     let known: Vec<&str> = controller.split('.').take(2).collect();
     std::env::temp_dir().join(format!("duress-{}", known.join("-")))
 }
 
-/// Removes the folders of brokers that were killed.
+/// Removes the directories of brokers that were killed.
 fn sweep() {
     let Ok(own) = Identity::own().map(|own| own.to_string()) else { return };
-    // Where this process's number and start hold, those of others in the same place do, too.
+    // A directory name holds only the PID and start time. Take the rest of the identity from this process.
     let around: Vec<&str> = own.split('.').skip(2).collect();
     for entry in fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -137,24 +137,24 @@ fn sweep() {
         let whose = format!("{pid}.{start}.{}", around.join("."));
         let gone = whose.parse::<Identity>().is_ok_and(|whose| whose.life().is_ok_and(|life| life == Life::Over));
         if gone && entry.path().join(SOCKET).exists() {
-            // Somebody else's can't be.
+            // This fails for another user's directory.
             let _ = fs::remove_dir_all(entry.path());
         }
     }
 }
 
-/// The folder of this program's broker, as seen from outside.
+/// The directory of this process's broker. Call it from outside the sandbox.
 pub fn own_folder() -> io::Result<PathBuf> {
     Ok(folder_of(&Identity::own()?.to_string()))
 }
 
-/// The folder of the broker outside this sandbox.
+/// The broker's directory, as determined from inside the sandbox.
 fn folder() -> io::Result<PathBuf> {
     let controller = std::env::var(MARK).map_err(io::Error::other)?;
     Ok(folder_of(&controller))
 }
 
-/// Asks for an agent, from inside the sandbox. Its first words come over the stream.
+/// Requests an agent from inside the sandbox. The agent's handshake arrives on the returned stream.
 pub(crate) fn ask(wanted: &Wanted) -> io::Result<UnixStream> {
     let mut stream = UnixStream::connect(folder()?.join(SOCKET))?;
     let mut line = serde_json::to_vec(wanted)?;
@@ -163,19 +163,19 @@ pub(crate) fn ask(wanted: &Wanted) -> io::Result<UnixStream> {
     Ok(stream)
 }
 
-/// The beginning of what the command for a host has said on standard error.
+/// The start of the standard error output of a host's launch command.
 pub(crate) fn first_words(host: &str) -> String {
     let text = folder().and_then(|folder| fs::read(folder.join(errors(host)))).unwrap_or_default();
     let text = String::from_utf8_lossy(&text[..text.len().min(FIRST_WORDS)]).into_owned();
     text.trim().replace('\r', "")
 }
 
-/// Where the emulator of a host's machine takes orders, as seen from inside.
+/// The path of a host's QMP socket, as determined from inside the sandbox.
 pub(crate) fn monitor(host: &str) -> io::Result<PathBuf> {
     Ok(folder()?.join(monitor_of(host)))
 }
 
-/// What that is called in the broker's folder.
+/// The file name of a host's QMP socket in the broker's directory.
 pub fn monitor_of(host: &str) -> String {
     format!("{host}.monitor")
 }
@@ -184,18 +184,18 @@ fn errors(host: &str) -> String {
     format!("{host}.err")
 }
 
-/// Starts a command for whoever is at the other end of the stream, and waits for its end.
+/// Serves one launch request, and waits for the command to exit.
 fn serve(mut stream: UnixStream, folder: &Path, over: &AtomicBool, launchers: &Launchers) {
     let started = asked(&mut stream).and_then(|wanted| start(&wanted, &stream, folder, launchers));
     let (mut child, grace) = match started {
         Ok(child) => child,
         Err(why) => {
-            // Whoever asked may be gone.
+            // The requester may have disconnected.
             let _ = writeln!(stream, "{FAILED}{}", why.replace('\n', " "));
             return;
         }
     };
-    // The command has the stream now, and its end is to be seen.
+    // Close our copy, so that the peer sees EOF when the command exits.
     drop(stream);
     let mut last = None;
     while matches!(child.try_wait(), Ok(None)) {
@@ -206,7 +206,7 @@ fn serve(mut stream: UnixStream, folder: &Path, over: &AtomicBool, launchers: &L
     }
 }
 
-/// The line that says what is wanted, and nothing that comes after it.
+/// Reads the request line, without consuming any byte after it.
 fn asked(stream: &mut UnixStream) -> Result<Wanted, String> {
     const LONGEST: usize = 10_000;
     let (mut line, mut byte) = (Vec::new(), [0]);
@@ -220,7 +220,7 @@ fn asked(stream: &mut UnixStream) -> Result<Wanted, String> {
     Err("nobody wants so much".into())
 }
 
-/// Starts it. Says also how long it may take to end.
+/// Spawns the launch command. Returns the child and its grace period for exiting.
 fn start(
     wanted: &Wanted,
     stream: &UnixStream,

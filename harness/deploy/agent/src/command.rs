@@ -4,18 +4,18 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// Whether a program is on the PATH, or where its path says.
+/// Whether a program exists on the PATH or at the given path.
 pub fn is_there(program: &str) -> bool {
     on_the_path(program).is_some()
 }
 
-/// Where it is then.
+/// Resolves a program against the PATH.
 pub(crate) fn on_the_path(program: &str) -> Option<PathBuf> {
     let paths = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&paths).map(|folder| folder.join(program)).find(|path| path.is_file())
 }
 
-/// What a command prints, unless it fails: then what it says about that.
+/// Runs a command and returns its standard output, or its standard error if it fails.
 pub fn printed(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command.stdin(Stdio::null()).output().map_err(|e| format!("can't run {program}: {e}"))?;
@@ -23,10 +23,10 @@ pub fn printed(command: &mut Command) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(format!("{program}: {}", text(&output.stderr))) }
 }
 
-/// Has a command read all of this, and waits for its end: what it prints, which must be little.
+/// Runs a command with `input` on its standard input. Returns its output, which must fit in a pipe buffer.
 ///
 /// # Errors
-/// What it says if it fails.
+/// The command's standard error, if it fails.
 pub fn fed(command: &mut Command, input: &[u8]) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -40,7 +40,7 @@ pub fn fed(command: &mut Command, input: &[u8]) -> Result<String, String> {
     }
 }
 
-/// What a variable of the environment says; an empty one says nothing.
+/// The value of an environment variable. An empty value counts as unset.
 pub fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|said| !said.is_empty())
 }

@@ -1,9 +1,8 @@
-//! This program with all that it needs to run, for places where nothing is installed.
+//! Bundles this program with its dependencies, for hosts on which nothing is installed.
 //!
-//! A program that is linked dynamically names its loader by a path, and finds its libraries beside itself (the binary's
-//! run path says so). So it runs wherever the kernel does, in any image, once loader and libraries are carried along and
-//! the path of the loader is that of the copy. For another kind of processor it takes a static build, which `cargo xtask
-//! dist` makes.
+//! A dynamically linked build names its loader by path, and its rpath points to its own directory. It therefore runs in
+//! any image once the loader and libraries are copied along and the loader path is patched. Another architecture needs
+//! a static build, from `cargo xtask dist`.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
@@ -19,14 +18,14 @@ use object::read::elf::{FileHeader as _, ProgramHeader as _};
 
 use crate::command::on_the_path;
 
-/// The program's name where it was carried.
+/// The program's file name in a bundle.
 pub const PROGRAM: &str = "duress";
-/// The loader's.
+/// The dynamic loader's file name in a bundle.
 const LOADER: &str = "ld.so";
-/// The program that is running now.
+/// The path of the running executable.
 pub const THIS_PROGRAM: &str = "/proc/self/exe";
 
-/// The files of a program that is to run from one folder.
+/// A program and the files that it needs to run from a single directory.
 #[derive(Clone)]
 pub struct Carried {
     /// Names and contents.
@@ -34,19 +33,19 @@ pub struct Carried {
 }
 
 impl Carried {
-    /// This program.
+    /// Bundles the running executable.
     ///
     /// # Errors
-    /// If it can't be read.
+    /// If it or one of its libraries cannot be read.
     pub fn own() -> Result<Carried, String> {
         let failed = |e: std::io::Error| format!("can't read this program: {e}");
         let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
         let Some((_, loader)) = interpreter(&program) else {
-            // It needs nobody.
+            // Statically linked.
             return Ok(Carried { files: vec![(PROGRAM.into(), program)] });
         };
         let mut files = vec![(PROGRAM.into(), program), (LOADER.into(), fs::read(&loader).map_err(failed)?)];
-        // The loader's own way of telling what a program needs.
+        // Have the loader list the shared libraries, as `ldd` does.
         let told = Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(failed)?;
         for line in String::from_utf8_lossy(&told.stdout).lines() {
             let Some((name, rest)) = line.trim().split_once(" => ") else { continue };
@@ -56,10 +55,11 @@ impl Carried {
         Ok(Carried { files })
     }
 
-    /// This program for a kind of processor, as `uname -m` calls it: itself, or `duress-KIND` beside it or on the PATH.
+    /// Bundles this program for an architecture, named as by `uname -m`. A foreign architecture uses `duress-ARCH`,
+    /// found next to this executable or on the PATH.
     ///
     /// # Errors
-    /// If there is none, with how to get one.
+    /// If there is no such build. The message explains how to get one.
     pub fn for_processor(kind: &str) -> Result<Carried, String> {
         if kind == std::env::consts::ARCH {
             return Carried::own();
@@ -77,8 +77,8 @@ impl Carried {
         }
     }
 
-    /// For a folder with this path, which the program names as the place of its loader. The name is put at the end of
-    /// the file, where there is room for any: the kernel reads it from wherever the header says.
+    /// Patches the loader path for installation in `directory`. The new path is appended to the file, so it can have
+    /// any length; the kernel finds it through the program header.
     pub fn in_folder(mut self, folder: &str) -> Carried {
         if let Some((_, program)) = self.files.first_mut()
             && let Some((header, _)) = interpreter(program)
@@ -93,7 +93,7 @@ impl Carried {
         self
     }
 
-    /// Tells versions apart.
+    /// A content hash that distinguishes versions.
     pub fn hash(&self) -> String {
         let mut hasher = DefaultHasher::new();
         for (name, bytes) in &self.files {
@@ -103,10 +103,10 @@ impl Carried {
         format!("{:08x}", hasher.finish() as u32)
     }
 
-    /// All files in an archive, in a folder of it, after some empty folders.
+    /// Builds a tar archive with the `empty` directories, followed by the bundle's files under `directory`.
     ///
     /// # Errors
-    /// If a name doesn't fit.
+    /// If a name cannot be stored in the archive.
     pub fn archive(&self, folder: &str, empty: &[&str]) -> Result<Vec<u8>, String> {
         let folder = folder.trim_start_matches('/');
         let mut archive = tar::Builder::new(Vec::new());
@@ -128,11 +128,11 @@ impl Carried {
     }
 }
 
-/// Without what only debuggers read, where somebody can take that away: it is more than half.
+/// This executable without debug information, which is over half its size. `None` if `strip` fails or is missing.
 fn stripped() -> Option<Vec<u8>> {
     // In memory, so that a kill leaves no file behind.
     let memory = memfd_create("duress-stripped", MFdFlags::MFD_CLOEXEC).ok()?;
-    // As others see them.
+    // `strip` is another process, so `/proc/self` would not work.
     let own = format!("/proc/{}", std::process::id());
     let path = format!("{own}/fd/{}", memory.as_raw_fd());
     let done = Command::new("strip").args(["-o", &path, &format!("{own}/exe")]).output().ok()?;
@@ -168,8 +168,8 @@ mod tests {
         // This test's binary has no run path of its own.
         let mut command = Command::new(folder.path().join(PROGRAM));
         let listed = command.arg("--list").env("LD_LIBRARY_PATH", path).output().unwrap();
-        assert!(String::from_utf8_lossy(&listed.stdout).contains("a_carried_program"), "{listed:?}");
+        assert!(String::from_utf8_lossy(&listed.stdout).contains("_runs_from_its_"), "{listed:?}");
         fs::remove_file(folder.path().join(LOADER)).unwrap();
-        assert!(command.output().is_err(), "it is the copy of the loader that loads it");
+        assert!(command.output().is_err(), "the program must use the bundled loader");
     }
 }

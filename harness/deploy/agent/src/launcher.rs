@@ -7,42 +7,42 @@ use duress_deploy_api::clocks::Whose;
 use duress_deploy_api::{Family, HostSpec, Lacking, Network, Places, Size};
 use serde::{Deserialize, Serialize};
 
-/// A world where agents can be had.
+/// Launches the agents of one remote backend.
 pub trait World: Sync {
-    /// What a user calls it.
+    /// The backend's name, as given to `--world`.
     fn name(&self) -> &'static str;
 
-    /// What it is, in half a sentence.
+    /// A short description of the backend.
     fn about(&self) -> &'static str;
 
-    /// Whether these hosts can be had, as far as that can be told without starting anything.
+    /// Checks that these hosts can be deployed, without starting anything.
     ///
     /// # Errors
-    /// What is missing, and what to do about it.
+    /// The missing prerequisite and its remedy.
     fn check(&self, hosts: &[HostSpec], places: &Places) -> Result<(), String>;
 
-    /// What faults of a family take where a node is.
+    /// The requirements of a fault family on a node's host.
     fn takes(&self, _: Family) -> &'static str;
 
-    /// Which network the nodes' hosts are on.
+    /// The network that connects the nodes' hosts.
     fn network(&self, _: &Places) -> Network {
         Network::Overlay
     }
 
-    /// Whether a family of faults can't be had there. What an agent can't do it says when it is asked.
+    /// The reason why a fault family is unsupported, if known in advance. Agents report other limits when called.
     fn lacks(&self, _: Family, _: &Places) -> Option<Lacking> {
         None
     }
 
-    /// What it does beyond this machine.
+    /// Describes the backend's effects outside this machine.
     fn beyond(&self, _: &Places) -> Option<String> {
         None
     }
 
-    /// Where a node is wanted: its number and its host.
+    /// The backend-specific location of a node, given its index and host name.
     fn place(&self, node: usize, host: &str, places: &Places) -> Option<String>;
 
-    /// Whether that command ends when its agent does. One that doesn't is killed when nobody needs it any more.
+    /// Whether the launch command exits with its agent. Otherwise it is killed when no longer needed.
     fn ends_by_itself(&self) -> bool {
         true
     }
@@ -52,38 +52,38 @@ pub trait World: Sync {
         false
     }
 
-    /// Whether there is a way to an agent that is running already.
+    /// Whether the launcher can reconnect to a running agent.
     fn leads_again(&self) -> bool {
         false
     }
 
-    /// The command that leads to a new agent by its standard input and output. May take long, and prepares what is
-    /// missing there.
+    /// Builds the command whose standard input and output connect to a new agent. This first installs anything missing
+    /// on the host, which may be slow.
     ///
     /// # Errors
-    /// Why there can be none.
+    /// If the agent cannot be launched.
     fn command(&self, wanted: &Wanted) -> Result<Command, String>;
 }
 
-/// An agent that is wanted.
+/// A request to launch an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
-    /// In which world.
+    /// The backend's name.
     pub world: String,
-    /// For which host.
+    /// The host that the agent manages.
     pub host: String,
-    /// Where exactly, in the world's words, if it has a choice.
+    /// The backend-specific location, such as an image or an SSH destination.
     pub place: Option<String>,
-    /// On which network that host is to be.
+    /// The network that the host joins.
     pub network: Network,
-    /// The folder of an agent that is running already, to which the connection has broken.
+    /// The directory of a running agent to reconnect to.
     pub again: Option<PathBuf>,
-    /// The run for which alone this program is brought there, by when it began. None: it may stay for the next.
+    /// The run's start time, if the uploaded executable is private to this run. With `None` it may be cached.
     pub run: Option<i64>,
-    /// Whose clocks are skewed there.
+    /// Whether clock faults affect processes or the whole machine.
     pub clocks: Whose,
-    /// Whether what it has on its disk is to outlast a power loss.
+    /// Whether the host's disk must survive a power loss.
     pub keeps: bool,
-    /// How much it is to have.
+    /// The host's memory and CPU limits.
     pub size: Size,
 }

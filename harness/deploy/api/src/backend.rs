@@ -9,106 +9,105 @@ use duress_core::seed::Seed;
 use crate::clocks::{Change, Clock};
 use crate::{Error, Family, HostSpec, Lacking, Places, Site};
 
-/// Where clusters can be had.
+/// A provider of hosts on which clusters are deployed.
 pub trait Backend: Sync {
-    /// What a user calls it: one word.
+    /// The backend's one-word name, as given to `--world`.
     fn name(&self) -> &'static str;
 
-    /// What it is, in half a sentence.
+    /// A short description of the backend.
     fn about(&self) -> &'static str;
 
-    /// What a family of faults takes where nodes are, beside what every run needs; as it reads after "takes".
+    /// A fault family's additional requirements on the nodes' hosts, as a noun phrase.
     fn takes(&self, _family: Family) -> &'static str {
         "nothing"
     }
 
-    /// Whether a family of faults can't be had, here and now, where nodes are wanted; by trying, where that is cheap.
-    /// Whoever needs it is refused before anything begins.
+    /// Returns the reason if a fault family is currently unavailable with this placement. Implementations should test
+    /// it where that is cheap. A run that needs the family is refused before it starts.
     fn lacks(&self, family: Family, places: &Places) -> Option<Lacking>;
 
-    /// The same of one thing that is to be done to clocks, where those can do only some.
+    /// Like [`lacks`](Backend::lacks), for backends that support only some clock changes.
     fn lacks_for_clocks(&self, _changes: &[(Clock, Change)], _places: &Places) -> Option<Lacking> {
         None
     }
 
-    /// Whether these hosts can be had where the scenario wants them: that what it takes is there. Asked before anything
-    /// begins.
+    /// Checks the prerequisites for deploying these hosts, before anything is started.
     ///
     /// # Errors
-    /// What is missing, and what to do about it.
+    /// The missing prerequisite and its remedy.
     fn check(&self, _hosts: &[HostSpec], places: &Places) -> Result<(), Error> {
         places.without_images()?;
         places.without_machines()?;
         places.without_size()
     }
 
-    /// What it does beyond this machine, as it reads after "this": "starts processes on a and b". A person is asked before
-    /// anything is left there for long.
+    /// Describes effects outside this machine, as a verb phrase: "starts processes on a and b". The user must confirm
+    /// them before a long-running cluster is started.
     fn beyond(&self, _places: &Places) -> Option<String> {
         None
     }
 
-    /// Runs this program again with these arguments, as a process that may call [`up`](Backend::up)
-    /// once it has called [`prepare`](Backend::prepare). Nothing that it makes outlives it.
+    /// Re-executes this program with `args` in a sandbox, where it may call [`prepare`](Backend::prepare) and then
+    /// [`up`](Backend::up). Nothing that it creates outlives it.
     ///
     /// # Errors
-    /// If it can't be started, with what to do about it.
+    /// If the process cannot be started. The message includes a remedy.
     fn enter(&self, args: &[OsString]) -> Result<Box<dyn Inside>, Error>;
 
-    /// To be called in the process that [`enter`](Backend::enter) has started, before anything else.
+    /// Initializes the process started by [`enter`](Backend::enter). It must be that process's first call.
     ///
     /// # Errors
-    /// If this is no such process.
+    /// If called in any other process.
     fn prepare(&self) -> Result<(), Error>;
 
-    /// Whether that process was told to stop, maybe before it listened.
+    /// Whether the sandboxed process was interrupted, possibly before it installed its signal handlers.
     fn interrupted(&self) -> bool;
 
-    /// Makes hosts, and a network between them on which everybody reaches everybody.
+    /// Creates the hosts and a fully connected network between them.
     ///
     /// # Errors
-    /// If they can't be had.
+    /// If the hosts cannot be created.
     fn up(&self, hosts: &[HostSpec], options: &Options) -> Result<Box<dyn Site>, Error>;
 }
 
-/// A process that carries out runs, as seen by whoever started it.
+/// The parent's handle to a sandboxed process that executes runs.
 pub trait Inside: Send + Sync {
-    /// Asks it to stop: it heals, stops the target and ends its history properly.
+    /// Requests a graceful stop: the process heals faults, stops the target and completes its history.
     ///
     /// # Errors
-    /// If it can't be told.
+    /// If the process cannot be signalled.
     fn interrupt(&self) -> Result<(), Error>;
 
-    /// Ends it at once, and everything that it has made.
+    /// Kills the process and everything that it created.
     ///
     /// # Errors
-    /// If that is refused.
+    /// If the process cannot be signalled.
     fn kill(&self) -> Result<(), Error>;
 
-    /// Waits for its end.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// If that can't be told.
+    /// If waiting fails.
     fn wait(&self) -> Result<ExitStatus, Error>;
 }
 
-/// What is asked of a site beside its hosts.
+/// The settings of a deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Decides what becomes of each frame on a harmed link.
+    /// Seeds the per-frame decisions on faulty links.
     pub seed: Seed,
-    /// Where to write every frame between hosts, as a pcapng file, if anywhere.
+    /// The pcapng file that records every frame between hosts, if any.
     pub capture: Option<PathBuf>,
-    /// The run's directory. What processes are told to keep in it is on their host, wherever that is.
+    /// The run directory. Paths under it that are given to a process refer to that process's host.
     pub directory: PathBuf,
-    /// Where nodes are wanted.
+    /// The placement of the nodes.
     pub places: Places,
-    /// Whether [disks](Site::disks) will be harmed: what is on them is to outlast a power loss.
+    /// Whether [disk faults](Site::disks) will be injected, so that storage must survive a power loss.
     pub disks: bool,
 }
 
 impl Options {
-    /// Nothing but a seed is asked for.
+    /// The default options with the given seed.
     pub fn new(seed: Seed) -> Options {
         Options { seed, capture: None, directory: PathBuf::new(), places: Places::default(), disks: false }
     }

@@ -1,31 +1,31 @@
-//! Families of faults, and what it means that a back end lacks one.
+//! Fault families, and the error for a family that a backend does not support.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Faults that need the same of a back end.
+/// A group of faults that need the same backend capability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Family {
-    /// Links between hosts that are cut or lose some of what is sent.
+    /// Partitions and packet loss.
     Links,
-    /// What takes a network of the harness's own: frames that are late, damaged or there twice, and hosts' addresses.
+    /// Faults that need the fabric: delayed, corrupted or duplicated frames, and address changes.
     Frames,
-    /// Processes that are killed, stopped, slowed and limited.
+    /// Killing, pausing, throttling and limiting processes.
     Processes,
-    /// What processes are told of the time.
+    /// Clock skew.
     Clocks,
-    /// The file systems under data directories.
+    /// Faults of the file systems under data directories.
     Disks,
 }
 
 impl Family {
-    /// Every one.
+    /// All families.
     pub const ALL: [Family; 5] = [Family::Links, Family::Frames, Family::Processes, Family::Clocks, Family::Disks];
 }
 
 impl fmt::Display for Family {
-    /// As it reads after "faults of".
+    /// A plural noun that fits after "faults of".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Family::Links => "links",
@@ -37,14 +37,14 @@ impl fmt::Display for Family {
     }
 }
 
-/// That a back end doesn't have a family of faults, here or at all.
+/// A backend does not support a fault family, in this environment or at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("faults of {family} need {needs}: {why}")]
 pub struct Lacking {
-    /// Which one.
+    /// The unsupported family.
     pub family: Family,
-    /// What it takes, as it reads after "need": "FUSE file systems".
+    /// The requirement, as a noun phrase: "FUSE file systems".
     pub needs: String,
-    /// Why it isn't there, and what to do about it.
+    /// Why the requirement is not met, and the remedy.
     pub why: String,
 }

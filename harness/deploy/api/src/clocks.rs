@@ -1,4 +1,4 @@
-//! Harm of clocks: what processes are told of the time.
+//! Clock faults: skewing and measuring the time that processes see.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::{Error, ProcessId};
 /// Skews and measures the clocks of hosts. A call names a process of the host, but should act on all of
 /// the host's processes.
 pub trait Clocks: Send + Sync {
-    /// Whose clocks are skewed on a host.
+    /// Whether clock faults on a host affect processes or the whole machine.
     fn whose(&self, _host: &str) -> Whose {
         Whose::Process
     }
@@ -18,7 +18,7 @@ pub trait Clocks: Send + Sync {
     /// Called before a host's main process starts, in runs that may skew clocks. Sets the host's clocks
     /// to the true time and applies `changes`, so that the process has them from its first instruction.
     ///
-    /// Returns false if the back end can only skew a running process. The caller then uses
+    /// Returns false if the backend can only skew a running process. The caller then uses
     /// [`skew`](Clocks::skew) after the start.
     ///
     /// # Errors
@@ -28,7 +28,7 @@ pub trait Clocks: Send + Sync {
     }
 
     /// Checks that every process of a host uses the clocks that [`read`](Clocks::read) reports, and
-    /// returns the number of processes. `None` if the back end does not check them one by one.
+    /// returns the number of processes. `None` if the backend does not check them one by one.
     ///
     /// # Errors
     /// Names a process that keeps the true time.
@@ -36,64 +36,64 @@ pub trait Clocks: Send + Sync {
         Ok(None)
     }
 
-    /// Changes what a process is told, all at one moment where the changes are the same.
+    /// Changes a process's clocks. Identical changes to several clocks take effect atomically.
     ///
     /// # Errors
-    /// If it has ended ([`Gone`](crate::ErrorKind::Gone)), or its clocks can't be skewed.
+    /// If the process has exited ([`Gone`](crate::ErrorKind::Gone)), or its clocks cannot be skewed.
     fn skew(&self, host: &str, process: ProcessId, changes: &[(Clock, Change)]) -> Result<(), Error>;
 
-    /// What a process is told at the moment. It isn't stopped for that.
+    /// Reads a process's clocks without stopping it.
     ///
     /// # Errors
     /// As [`skew`](Clocks::skew).
     fn read(&self, host: &str, process: ProcessId) -> Result<State, Error>;
 
-    /// Watches a process's clocks until enough has been seen, or for so long.
+    /// Samples a process's clocks until all goals are met or the timeout expires.
     ///
     /// # Errors
     /// As [`skew`](Clocks::skew).
     fn watch(&self, host: &str, process: ProcessId, within: Duration, enough: &[Enough]) -> Result<Watch, Error>;
 }
 
-/// Whose clocks are skewed.
+/// The level at which clocks are skewed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Whose {
-    /// One process's: anything can be done to them, and it is counted how often it reads them.
+    /// Process clocks support every change, and count their reads.
     #[default]
     Process,
-    /// Those of a machine's kernel, which nothing on it gets past, and by which its timers go.
+    /// Kernel clocks cannot be bypassed by any program, and also drive the machine's timers.
     Machine,
 }
 
-/// What must have been seen of a clock for a watch to end before its time.
+/// The minimum observations of a clock that let sampling end early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enough {
-    /// Which clock.
+    /// The clock to observe.
     pub clock: Clock,
-    /// True time between the first look and the last, in nanoseconds.
+    /// The true time between the first and last sample, in nanoseconds.
     pub span_ns: i64,
-    /// How far apart its least and its most offset are, in nanoseconds.
+    /// The difference between the largest and smallest offset, in nanoseconds.
     pub range_ns: i64,
-    /// How often the process has read it.
+    /// The number of reads by the process.
     pub reads: u64,
 }
 
 /// A clock that can be skewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Clock {
-    /// `CLOCK_REALTIME` and its coarse twin, `gettimeofday`, `time`: the wall clock.
+    /// The wall clock: `CLOCK_REALTIME`, its coarse variant, `gettimeofday` and `time`.
     Realtime,
-    /// `CLOCK_MONOTONIC` and its coarse twin.
+    /// `CLOCK_MONOTONIC` and its coarse variant.
     Monotonic,
     /// `CLOCK_BOOTTIME`.
     Boottime,
 }
 
 impl Clock {
-    /// All of them, in the order of the data page.
+    /// All clocks, in the order of the data page.
     pub const ALL: [Clock; 3] = [Clock::Realtime, Clock::Monotonic, Clock::Boottime];
 
-    /// Whether it must never run backwards.
+    /// Whether the clock must never run backwards.
     pub fn ascends(self) -> bool {
         self != Clock::Realtime
     }
@@ -109,52 +109,49 @@ impl fmt::Display for Clock {
     }
 }
 
-/// What is done to a clock. Each works on top of what is in force already.
+/// A change to a clock, applied on top of the active ones.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Change {
-    /// From now on ahead by so many nanoseconds more (or less).
+    /// Steps the clock by this many nanoseconds, backwards if negative.
     Jump(i64),
-    /// Runs so many parts per million faster than true; -1,000,000 stands still. Replaces an
-    /// earlier rate; the time told doesn't jump.
+    /// Runs the clock this many parts per million fast; -1,000,000 stops it. Replaces any earlier rate without a jump.
     Rate(f64),
-    /// Alternates between its time and so many nanoseconds ahead of it, beginning with its time.
+    /// Alternates between the clock's time and an offset from it, starting without the offset.
     Strobe {
-        /// How far ahead, or behind if negative, every second period.
+        /// The offset during every second period, in nanoseconds. May be negative.
         by: i64,
-        /// How long a period is.
+        /// The length of a period.
         every: Duration,
     },
-    /// Stands still.
+    /// Stops the clock.
     Freeze,
-    /// The true time again. A clock that must not run backwards and is ahead keeps what it is
-    /// ahead, and runs true.
+    /// Restores the true time. A monotonic clock that is ahead keeps its offset and resumes the true rate.
     Reset,
 }
 
-/// What a process is told by one clock.
+/// The state of one clock of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Reading {
-    /// Which clock.
+    /// The clock that was read.
     pub clock: Clock,
-    /// Whether it is skewed.
+    /// Whether the clock is skewed.
     pub skewed: bool,
-    /// The true time of the reading by this clock, in nanoseconds.
+    /// The clock's true value at the time of the reading, in nanoseconds.
     pub at_ns: i64,
-    /// How far it is ahead of true, in nanoseconds, at the moment of reading.
+    /// The offset from the true value, in nanoseconds.
     pub ahead_ns: i64,
-    /// How much faster than true it runs, in parts per million.
+    /// The rate error in parts per million. Positive means fast.
     pub rate_ppm: f64,
-    /// How often the process has read it since the process was first skewed, while any of its
-    /// clocks were.
+    /// How often the process has read this clock while any of its clocks was skewed.
     pub reads: u64,
 }
 
-/// What a process is told.
+/// The state of all clocks of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
-    /// Whether its clock functions are replaced at the moment.
+    /// Whether the process's clock functions are currently patched.
     pub replaced: bool,
-    /// Each clock.
+    /// One reading per clock.
     pub clocks: [Reading; 3],
 }
 
@@ -165,27 +162,27 @@ impl State {
     }
 }
 
-/// What a process was told over a while.
+/// A summary of a process's clocks over time.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Watch {
-    /// At the beginning.
+    /// The first sample.
     pub first: State,
-    /// At the end.
+    /// The last sample.
     pub last: State,
-    /// How far ahead each clock was, at least, in nanoseconds.
+    /// The minimum offset of each clock, in nanoseconds.
     pub least: [i64; 3],
-    /// And at most.
+    /// The maximum offset of each clock, in nanoseconds.
     pub most: [i64; 3],
 }
 
 impl Watch {
-    /// A first look.
+    /// Starts with the first sample.
     pub fn new(state: State) -> Watch {
         let ahead = state.clocks.map(|reading| reading.ahead_ns);
         Watch { first: state, last: state, least: ahead, most: ahead }
     }
 
-    /// Another look.
+    /// Adds a sample.
     pub fn look(&mut self, state: State) {
         self.last = state;
         for (at, reading) in state.clocks.iter().enumerate() {
@@ -194,7 +191,7 @@ impl Watch {
         }
     }
 
-    /// Whether all of this has been seen.
+    /// Whether the samples meet all goals.
     pub fn shows(&self, enough: &[Enough]) -> bool {
         enough.iter().all(|one| {
             let (least, most) = self.range(one.clock);
@@ -202,24 +199,22 @@ impl Watch {
         })
     }
 
-    /// How often the process read a clock meanwhile. Zero where its clock functions are not
-    /// replaced.
+    /// How often the process read a clock while being sampled. Zero if its clock functions are not patched.
     pub fn reads(&self, clock: Clock) -> u64 {
         self.last.of(clock).reads.saturating_sub(self.first.of(clock).reads)
     }
 
-    /// How much true time passed between the first look and the last, in nanoseconds.
+    /// The true time between the first and last sample, in nanoseconds.
     pub fn took(&self, clock: Clock) -> i64 {
         self.last.of(clock).at_ns - self.first.of(clock).at_ns
     }
 
-    /// How far ahead a clock was, at least and at most, in nanoseconds.
+    /// A clock's minimum and maximum offset, in nanoseconds.
     pub fn range(&self, clock: Clock) -> (i64, i64) {
         (self.least[clock as usize], self.most[clock as usize])
     }
 
-    /// How much faster than true a clock ran from the first look to the last, in parts per
-    /// million.
+    /// A clock's measured rate error between the first and last sample, in parts per million.
     pub fn ppm(&self, clock: Clock) -> f64 {
         let gained = self.last.of(clock).ahead_ns - self.first.of(clock).ahead_ns;
         if gained == 0 { 0.0 } else { gained as f64 / self.took(clock) as f64 * 1e6 }

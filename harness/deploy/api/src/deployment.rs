@@ -12,22 +12,21 @@ use crate::disks::Disks;
 use crate::links::Links;
 use crate::{Error, Lacking, Process, ProcessSpec};
 
-/// Hosts that are up. Dropping it takes them down as far as that can be done without a word.
+/// A set of running hosts. Dropping it tears them down on a best-effort basis.
 pub trait Site: Send + Sync + fmt::Debug {
     /// A host's address on the network between the hosts, if there is such a host.
     fn address(&self, host: &str) -> Option<Ipv4Addr>;
 
-    /// Gives a host another address instead of the one it has, which is dead from now on.
+    /// Assigns a new address to a host. The old address stops responding.
     ///
     /// # Errors
-    /// If there is no such host, or that can't be done.
+    /// If the host does not exist or cannot be renumbered.
     fn renumber(&self, host: &str) -> Result<Ipv4Addr, Error>;
 
-    /// Whether a host is there at an address, as another one sees it: whether it takes or refuses a
-    /// connection within the time, instead of keeping silent.
+    /// Whether `address` is reachable from the host `from`: a connection is accepted or refused before the timeout.
     ///
     /// # Errors
-    /// If there is no host `from`, or it could not be tried.
+    /// If the host does not exist, or the attempt cannot be made.
     fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, Error>;
 
     /// Starts a process on a host, with nothing on standard input.
@@ -36,30 +35,30 @@ pub trait Site: Send + Sync + fmt::Debug {
     /// If there is no such host, the log can't be opened or the program can't be executed.
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error>;
 
-    /// Harm of links.
+    /// The interface for link faults.
     ///
     /// # Errors
-    /// If the back end lacks it.
+    /// If the backend does not support them.
     fn links(&self) -> Result<&dyn Links, Lacking>;
 
-    /// Harm of clocks.
+    /// The interface for clock faults.
     ///
     /// # Errors
-    /// If the back end lacks it.
+    /// If the backend does not support them.
     fn clocks(&self) -> Result<&dyn Clocks, Lacking>;
 
-    /// Harm of disks.
+    /// The interface for disk faults.
     ///
     /// # Errors
-    /// If the back end lacks it.
+    /// If the backend does not support them.
     fn disks(&self) -> Result<&dyn Disks, Lacking>;
 
-    /// Hosts that can stand still with all that is on them, kernels included, if these are such.
+    /// The interface for suspending entire hosts, kernels included, if supported.
     fn machines(&self) -> Option<&dyn Machines> {
         None
     }
 
-    /// Writes a comment into the capture, if there is one: what is being done to the hosts.
+    /// Annotates the packet capture, if there is one, for example with the fault being injected.
     fn note(&self, _text: &str) {}
 
     /// How much has been captured so far, if frames are captured.
@@ -67,55 +66,54 @@ pub trait Site: Send + Sync + fmt::Debug {
         None
     }
 
-    /// Whether all hosts are still there.
+    /// Checks that all hosts are still reachable.
     ///
     /// # Errors
-    /// If one is [lost](crate::ErrorKind::Lost) for good.
+    /// If a host is permanently [lost](crate::ErrorKind::Lost).
     fn is_whole(&self) -> Result<(), Error> {
         Ok(())
     }
 
-    /// What has happened to the hosts so far that nobody had asked for, in half a sentence each.
+    /// Short descriptions of the unplanned events on the hosts so far.
     fn mishaps(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// CPU time that the site's own machinery has used so far: whatever carries frames and serves
-    /// disks, and the program that this is part of.
+    /// The CPU time used so far by this process, including frame forwarding and disk serving.
     fn cpu_time(&self) -> Duration;
 
-    /// Takes the hosts down; their processes have ended by then.
+    /// Tears the hosts down. Their processes must have exited.
     ///
     /// # Errors
-    /// If something of them is left.
+    /// If the teardown is incomplete.
     fn down(&self) -> Result<(), Error> {
         Ok(())
     }
 }
 
-/// Hosts that can stand still as a whole, as virtual machines do while they are moved.
+/// Hosts that can be suspended as a whole, like virtual machines during migration.
 pub trait Machines: Send + Sync {
-    /// Has one stand still until it is told to go on. Its clocks go on from where they stood. Whatever is asked of it
-    /// meanwhile wakes it for as long as that takes.
+    /// Suspends or resumes a host. Its clocks do not advance while it is suspended. A call to a suspended host resumes
+    /// it for the duration of the call.
     ///
     /// # Errors
-    /// If it can't be told.
+    /// If the request fails.
     fn stand_still(&self, host: &str, still: bool) -> Result<(), Error>;
 
-    /// Whether it stands still now.
+    /// Whether a host is suspended.
     ///
     /// # Errors
-    /// If that can't be told.
+    /// If its state cannot be queried.
     fn stands_still(&self, host: &str) -> Result<bool, Error>;
 
-    /// For how long it has stood still in all: so far are its clocks behind.
+    /// The total time that a host has been suspended, which is how far its clocks lag.
     ///
     /// # Errors
-    /// If it can't stand still.
+    /// If the host cannot be suspended.
     fn stood_still(&self, host: &str) -> Result<Duration, Error>;
 }
 
-/// How much a capture has got.
+/// The statistics of a packet capture.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Captured {
     /// Frames written to the file.

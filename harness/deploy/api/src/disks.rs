@@ -1,4 +1,4 @@
-//! Harm of disks: what is wrong with the file system under a process's data directory.
+//! Disk faults in the file system under a process's data directory.
 
 mod power;
 
@@ -17,34 +17,34 @@ pub use power::{LossReport, LostChange, LostPath, Model, PowerCut};
 /// verified while it lasts.
 pub const MAX_PROBE_DELAY: Duration = Duration::from_millis(20);
 
-/// Makes disks that fail on demand.
+/// Creates fault-injecting disks.
 pub trait Disks: Send + Sync {
-    /// Puts one under a directory of a host, which is made if missing, and what is in it. Whatever is
-    /// started there afterwards uses it.
+    /// Mounts a disk over a host's directory, keeping its contents. The directory is created if missing. Processes
+    /// started afterwards use the disk.
     ///
     /// # Errors
-    /// If it can't be had.
+    /// If mounting fails.
     fn mount(&self, host: &str, directory: &Path) -> Result<Arc<dyn Disk>, Error>;
 }
 
 /// A disk that fails on demand, until it is [unmounted](Disk::unmount).
 ///
-/// It keeps one file of its own, which programs don't see, to show by system calls what is wrong.
+/// The disk has a probe file, hidden from the target, on which faults are verified with real system calls.
 pub trait Disk: Send + Sync + fmt::Debug {
-    /// Makes these the things that are wrong with it, from the next call on.
+    /// Replaces the active fault conditions, starting with the next file system call.
     fn set(&self, conditions: Conditions);
 
-    /// What has happened on it.
+    /// The disk's statistics.
     fn counters(&self) -> Counters;
 
-    /// Whether there is a flipped bit that is neither mended nor overwritten.
+    /// Whether a flipped bit has been neither restored nor overwritten.
     fn is_damaged(&self) -> bool;
 
-    /// The power fails: what is not durable is gone. With a seed, sectors of the latest write
-    /// survive, chosen by it. Those who use the disk should be dead.
+    /// Simulates a power loss, discarding everything that is not durable. A seed selects sectors of the latest write
+    /// that survive. Processes that use the disk should be killed first.
     ///
     /// # Errors
-    /// If it can't be done.
+    /// If the operation fails.
     fn power_loss(&self, torn: Option<Seed>) -> Result<Loss, Error>;
 
     /// Like [`power_loss`](Disk::power_loss), with more options and a report of the affected paths.
@@ -79,120 +79,117 @@ pub trait Disk: Send + Sync + fmt::Debug {
         self.counters().writes
     }
 
-    /// Whether its whole machine has lost power with it, and is not up again. It can't be asked until then.
+    /// Whether the whole machine lost power with the disk and has not rebooted. The disk is inaccessible until then.
     fn is_off(&self) -> bool {
         false
     }
 
-    /// Waits until its machine is up.
+    /// Waits until the disk's machine has booted.
     ///
     /// # Errors
-    /// If it doesn't come up.
+    /// If it fails to boot.
     fn wait_until_up(&self) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Flips a bit of a durable byte in a file, both chosen by the seed. Nothing if there is none.
+    /// Flips one bit of durable file data, chosen by the seed. Returns `None` if there is no such data.
     ///
     /// # Errors
-    /// If it can't be done.
+    /// If the operation fails.
     fn flip(&self, seed: Seed) -> Result<Option<Flip>, Error>;
 
-    /// Flips a bit back, unless its byte has been overwritten or has gone since. Whether it has not.
+    /// Restores a flipped bit. Returns `false` if its byte has since been overwritten or removed.
     ///
     /// # Errors
-    /// If it can't be done.
+    /// If the operation fails.
     fn mend(&self, flip: &Flip) -> Result<bool, Error>;
 
-    /// Makes something durable in the disk's own file, as far as it lets itself be made, and writes
-    /// something over it that is not. Returns the durable content.
+    /// Writes and syncs a canary in the probe file, as far as active faults allow, then overwrites it without syncing.
+    /// Returns the durable content.
     ///
     /// # Errors
-    /// If what is durable can't be told.
+    /// If the durable content cannot be read.
     fn plant(&self) -> Result<Vec<u8>, Error>;
 
-    /// What programs would read in the disk's own file now.
+    /// Reads the probe file as a program would.
     ///
     /// # Errors
-    /// The system's answer, if it can't be read.
+    /// The OS error, if the read fails.
     fn planted(&self) -> Result<Vec<u8>, Error>;
 
-    /// What programs read at a place of a file, given from the disk's root.
+    /// Reads one byte as a program would. `path` is relative to the disk's root.
     ///
     /// # Errors
-    /// The system's answer, if it can't be read.
+    /// The OS error, if the read fails.
     fn byte(&self, path: &Path, offset: u64) -> Result<u8, Error>;
 
-    /// How the disk answers a few calls on its own file.
+    /// Makes a few system calls on the probe file and reports their results.
     fn probe(&self) -> Calls;
 
-    /// Makes everything durable, and leaves the directory as a plain one. Doing it again does
-    /// nothing.
+    /// Makes everything durable and leaves an ordinary directory behind. Idempotent.
     ///
     /// # Errors
-    /// If that fails.
+    /// If unmounting fails.
     fn unmount(&self) -> Result<(), Error>;
 }
 
-/// How one call went: the number of its error, as Linux has it.
+/// The result of a system call, with a Linux errno on failure.
 pub type Call = Result<(), i32>;
 
-/// How a disk answered a few calls.
+/// The results of a [disk probe](Disk::probe).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calls {
-    /// Writing over what is there.
+    /// The result of overwriting existing data.
     pub write: Call,
-    /// Making that durable.
+    /// The result of syncing that write.
     pub sync: Call,
-    /// Whether it is durable after that.
+    /// Whether the write was durable after the sync.
     pub durable: bool,
-    /// Reading.
+    /// The result of a read.
     pub read: Call,
-    /// Making the file longer.
+    /// The result of extending the file.
     pub grow: Call,
-    /// How long the quickest of them took.
+    /// The latency of the fastest call.
     pub quickest: Duration,
 }
 
-/// What syncs do.
+/// The behaviour of sync calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Syncs {
-    /// They make durable what they should.
+    /// Syncs work normally.
     #[default]
     Work,
-    /// They fail with `EIO`. What they should have made durable is not, and later syncs don't try
-    /// it again, as on Linux.
+    /// Syncs fail with `EIO`. As on Linux, later syncs do not retry the affected data.
     Fail,
-    /// They succeed and make nothing durable.
+    /// Syncs report success but make nothing durable.
     Lie,
 }
 
-/// What is wrong with a disk.
+/// The active faults of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conditions {
     /// Reads, writes and syncs take this much longer.
     pub slow: Duration,
-    /// What needs more room fails with `ENOSPC`: longer files and new names. What is there can be
-    /// overwritten.
+    /// Extending files and creating names fail with `ENOSPC`. Existing data can be overwritten.
     pub full: bool,
-    /// What changes anything fails with `EROFS`.
+    /// All modifications fail with `EROFS`.
     pub read_only: bool,
     /// Reads of files fail with `EIO`.
     pub read_error: bool,
-    /// What syncs do.
+    /// The behaviour of sync calls.
     pub syncs: Syncs,
 }
 
-/// What has happened on a disk since it was mounted.
+/// A disk's statistics since it was mounted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     /// Calls that read from files.
     pub reads: u64,
     /// Calls that wrote to files.
     pub writes: u64,
-    /// Calls that asked for durability.
+    /// Sync calls.
     pub syncs: u64,
-    /// Calls that were answered late.
+    /// Calls that were delayed.
     pub slowed: u64,
     /// Calls that failed with `ENOSPC`.
     pub no_space: u64,
@@ -202,15 +199,15 @@ pub struct Counters {
     pub reads_failed: u64,
     /// Syncs that failed.
     pub syncs_failed: u64,
-    /// Syncs that said yes and did nothing.
+    /// Syncs that reported success without effect.
     pub syncs_lied: u64,
     /// Bits flipped.
     pub bits_flipped: u64,
     /// Power losses.
     pub power_losses: u64,
-    /// Bytes that power losses took.
+    /// Bytes discarded by power losses.
     pub bytes_lost: u64,
-    /// Names that power losses took or brought back.
+    /// Directory entries removed or restored by power losses.
     pub names_lost: u64,
     /// Bytes of torn writes that survived a power loss.
     pub bytes_torn: u64,
@@ -219,7 +216,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// What has happened in all, if this was before a disk began to count anew.
+    /// Adds the counts from after a counter reset.
     #[must_use]
     pub fn and(self, later: Counters) -> Counters {
         Counters {
@@ -247,7 +244,7 @@ impl Counters {
     }
 }
 
-/// What one power loss did.
+/// The totals of one power loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     /// Bytes that were written and not durable, and are gone.
@@ -261,14 +258,14 @@ pub struct Loss {
 /// A bit that was flipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flip {
-    /// In which file, from the disk's root.
+    /// The file's path, relative to the disk's root.
     pub path: PathBuf,
-    /// In which of its bytes.
+    /// The byte's offset in the file.
     pub offset: u64,
-    /// What the byte was.
+    /// The byte's original value.
     pub before: u8,
-    /// What it is now.
+    /// The byte's corrupted value.
     pub after: u8,
-    /// The number of the file on the disk, whatever it is called by now.
+    /// The file's inode number, which survives renames.
     pub inode: u64,
 }

@@ -1,38 +1,38 @@
-//! What can go wrong at a back end, in a form that can be sent from where it happened.
+//! Backend errors, serializable so that agents can return them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::Lacking;
 
-/// A failure of a back end. Never a fault of the target.
+/// A backend failure. It is never attributed to the target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{words}")]
 pub struct Error {
-    /// What it means for whoever asked.
+    /// The category of the failure.
     pub kind: ErrorKind,
-    /// What was tried, what came of it, and what to do about it where that is known.
+    /// The message: the operation, its outcome and, if known, a remedy.
     pub words: String,
 }
 
-/// What a failure means.
+/// The category of a backend failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The process has ended: there is nothing to do it to.
+    /// The process has exited.
     Gone,
     /// The host can't be reached any more.
     Lost,
-    /// It was refused, or didn't work.
+    /// The operation was refused or failed.
     Failed,
 }
 
 impl Error {
-    /// That something was refused or didn't work, in words.
+    /// Creates an error of kind [`ErrorKind::Failed`].
     pub fn failed(words: impl ToString) -> Error {
         Error { kind: ErrorKind::Failed, words: words.to_string() }
     }
 
-    /// That a process has ended, in words.
+    /// Creates an error of kind [`ErrorKind::Gone`].
     pub fn gone(words: impl ToString) -> Error {
         Error { kind: ErrorKind::Gone, words: words.to_string() }
     }

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use crate::clocks::Whose;
 use crate::{Error, Host};
 
-/// A host to be made.
+/// A host to create.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostSpec {
-    /// Its name, unique among the hosts: letters, digits and hyphens, at most 63.
+    /// A unique name of at most 63 letters, digits and hyphens.
     pub name: String,
-    /// Whether a node of the target runs on it. Where clients run is nobody's concern: they may stay where the harness
-    /// is, whose clock tells when they asked.
+    /// Whether the host runs a node of the target. Client hosts may stay on the controller's machine, whose clock
+    /// timestamps their operations.
     pub node: bool,
 }
 
@@ -29,65 +29,64 @@ impl HostSpec {
     }
 }
 
-/// Where nodes are wanted, for back ends that have a choice; each takes what is meant for it.
+/// The placement of nodes. Each backend reads the fields that apply to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Places {
     /// The image that containers are made from.
     pub image: Option<String>,
-    /// The disk that virtual machines find their programs on.
+    /// The disk image that provides the programs of virtual machines.
     pub disk: Option<PathBuf>,
-    /// Machines that can be reached by SSH, as one names them to `ssh`. With fewer than there are nodes, some have
-    /// several.
+    /// SSH destinations. If there are fewer than nodes, several nodes share a machine.
     pub ssh: Vec<String>,
-    /// The network that those are on as far as the target can tell.
+    /// The network that the target sees on SSH hosts.
     pub network: Network,
-    /// Whether this program stays on those for the next run.
+    /// Whether the agent's executable is cached on SSH hosts for later runs.
     pub keep_agent: bool,
-    /// Whose clocks are skewed on the nodes' hosts.
+    /// The level at which the nodes' clocks are skewed.
     pub clocks: Whose,
-    /// How much each node's host has.
+    /// The resource limits of each node's host.
     pub size: Size,
-    /// Nodes that can't do without images of their own.
+    /// The images of nodes that need their own.
     pub images: Vec<Image>,
 }
 
-/// How much a host has, where that is said.
+/// A host's optional resource limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Size {
     /// Memory, in mebibytes.
     pub memory_mb: Option<u64>,
-    /// Time on processors, in thousandths of one.
+    /// CPU time, in thousandths of a CPU.
     pub cpu_millis: Option<u64>,
 }
 
 /// A network between hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Network {
-    /// One of the harness's own, laid over whatever there is: it can do anything to a frame.
+    /// The harness's overlay network, which supports every network fault.
     #[default]
     Overlay,
-    /// The hosts' own, with their real addresses.
+    /// The hosts' own network, with their real addresses.
     Host,
 }
 
-/// What a node's host is made from.
+/// The container image of one node's host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Image {
     /// The host.
     pub host: Host,
-    /// Its image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
+    /// The image reference. Container options may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
     pub image: String,
-    /// If it is to be built first: the arguments that an engine's `build` takes for that, beside its name.
+    /// The arguments for the engine's `build` command, other than the tag. Empty if no build is needed.
     pub build: Vec<String>,
-    /// Further names by which processes on the nodes' hosts find it.
+    /// Host name aliases that resolve on the nodes' hosts.
     pub names: Vec<String>,
 }
 
 impl Places {
-    /// For back ends whose hosts are as large as they are.
+    /// The check for backends that cannot limit a host's resources.
     ///
     /// # Errors
-    /// If they are to have another size.
+    /// If limits are requested.
     pub fn without_size(&self) -> Result<(), Error> {
         match self.size == Size::default() {
             true => Ok(()),
@@ -97,10 +96,10 @@ impl Places {
         }
     }
 
-    /// For back ends whose hosts share their kernels with others.
+    /// The check for backends whose hosts share a kernel.
     ///
     /// # Errors
-    /// If the kernels' clocks are to be skewed.
+    /// If kernel clocks are to be skewed.
     pub fn without_machines(&self) -> Result<(), Error> {
         match self.clocks {
             Whose::Process => Ok(()),
@@ -108,10 +107,10 @@ impl Places {
         }
     }
 
-    /// For back ends that have no images.
+    /// The check for backends without container images.
     ///
     /// # Errors
-    /// If nodes need some.
+    /// If a node needs an image.
     pub fn without_images(&self) -> Result<(), Error> {
         match self.images.first() {
             None => Ok(()),

@@ -1,24 +1,22 @@
-//! What a back end is: where a target's hosts come from, processes on them, and families of harm.
+//! The backend interface: creating hosts, running processes on them, and injecting faults.
 //!
-//! A run is driven over these traits and knows no other name of whoever is behind them.
+//! A run uses backends only through these traits.
 //!
-//! - A [`Backend`] says what it has and what it [lacks](Backend::lacks), runs the harness where hosts
-//!   can be had ([`enter`](Backend::enter)), and makes hosts there ([`up`](Backend::up)).
-//! - A [`Site`] is those hosts: it starts [processes](Process) on them, and offers harm of
-//!   [links](links::Links), [clocks](clocks::Clocks) and [disks](disks::Disks). Harm of processes is
-//!   done to the [`Process`] itself.
-//! - Each family *applies*, *undoes* and *measures*. It holds no view of faults: what several of them
-//!   amount to is the caller's business, who says what shall hold from now on and asks what does.
+//! - A [`Backend`] reports [unsupported faults](Backend::lacks), runs the harness in a sandbox
+//!   ([`enter`](Backend::enter)), and creates hosts there ([`up`](Backend::up)).
+//! - A [`Site`] represents those hosts. It starts [processes](Process) and provides [link](links::Links),
+//!   [clock](clocks::Clocks) and [disk](disks::Disks) faults. Process faults are methods of [`Process`].
+//! - Each fault interface applies, reverts and measures a state. Combining overlapping faults into that state is the
+//!   caller's job.
 //!
-//! **Plain data in, plain data out**, so that all of it can be carried over a protocol to an agent on
-//! a far host: hosts are named, processes have numbers, rules and figures can be serialized. The one
-//! descriptor is the control channel, whose bytes whoever is in between passes on.
+//! **Arguments and results are plain data**, so every call can be sent to a remote agent. Hosts have names, processes
+//! have IDs, and rules and metrics are serializable. The only file descriptor is the control channel, whose bytes an
+//! agent relays.
 //!
-//! **Calls block** until what they ask is done and seen. None may block for long while holding
-//! something that another call needs: a process is killed while somebody watches it.
+//! **Calls block** until their effect is confirmed. A call must not block for long while holding a lock that another
+//! needs: a process may be killed while it is being sampled.
 //!
-//! This crate knows nothing of targets, faults' schedules or evidence; it is words and traits, and
-//! does nothing itself.
+//! This crate defines only types and traits, and does not depend on targets, schedules or evidence.
 
 mod backend;
 mod capability;

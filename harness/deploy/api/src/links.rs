@@ -1,4 +1,4 @@
-//! Harm of links: what a directed link does to frames, and what shows it.
+//! Link faults: the rules of directed links, and the probes that verify them.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,71 +11,70 @@ use crate::{Error, Host};
 /// A directed link: from the first host to the second.
 pub type Link = (Host, Host);
 
-/// Harms the links between a site's hosts, and shows what they do.
+/// Injects and measures faults on the links of a deployment.
 pub trait Links: Send + Sync {
-    /// Sets the rules of several links at once: no frame sees some of them set and others not yet, unless several hosts
-    /// have to be told, which takes as long as they take to answer.
+    /// Sets the rules of several links atomically. If several hosts filter packets themselves, the change is only
+    /// complete once all have replied.
     ///
     /// # Errors
-    /// If there is no such link.
+    /// If a link does not exist.
     fn set(&self, rules: &[(Link, Rule)]) -> Result<(), Error>;
 
-    /// The rule in force on each of these links, and what has happened on it so far, as whoever
-    /// carries the frames has it.
+    /// Reads each link's active rule and counters from the data plane.
     ///
     /// # Errors
-    /// If there is no such link.
+    /// If a link does not exist.
     fn look(&self, links: &[Link]) -> Result<Vec<(Rule, Counters)>, Error>;
 
-    /// Sends a few small datagrams over every link between different hosts, in order of sender, then
-    /// receiver, and waits so long for those that have not come yet.
+    /// Sends a few small datagrams over every link and waits up to `wait` for them. The results are ordered by sender,
+    /// then receiver.
     ///
     /// # Errors
-    /// If it could not be tried.
+    /// If probing cannot be attempted.
     fn probe(&self, wait: Duration) -> Result<Vec<Probed>, Error>;
 
-    /// Sends numbered datagrams over each of these links and says what became of them, link by link
-    /// in the order given. What can't be sent counts as sent and not arrived.
+    /// Sends a burst of numbered datagrams over each link, and returns the results in the same order. A datagram that
+    /// fails to send counts as lost.
     ///
     /// # Errors
-    /// If there is no such link, or it could not be tried.
+    /// If a link does not exist, or probing cannot be attempted.
     fn volley(&self, links: &[Link], shots: &Shots) -> Result<Vec<Volley>, Error>;
 
-    /// Makes a TCP connection over a link, to look at later.
+    /// Opens a TCP connection over a link, for later inspection.
     ///
     /// # Errors
-    /// If it can't be made.
+    /// If connecting fails.
     fn connect(&self, link: &Link) -> Result<Box<dyn Connection>, Error>;
 }
 
-/// A TCP connection between two hosts, made to see what becomes of it. Dropping it closes it.
+/// A TCP connection between two hosts, used to verify a fault. Dropping it closes it.
 pub trait Connection: Send {
-    /// Whether both ends are reset once something is sent.
+    /// Sends data and checks that both ends are reset.
     ///
     /// # Errors
-    /// How they are found, if not.
+    /// The state of an end that was not reset.
     fn see_reset(self: Box<Self>) -> Result<(), Error>;
 
-    /// Whether it carries data.
+    /// Checks that the connection delivers data.
     ///
     /// # Errors
-    /// What happens, if not.
+    /// If the transfer fails.
     fn carry(self: Box<Self>) -> Result<(), Error>;
 }
 
-/// What small datagrams showed of one link.
+/// The probe result of one link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probed {
-    /// Which one.
+    /// The probed link.
     pub link: Link,
-    /// The shortest time that one took, if any arrived.
+    /// The minimum latency, if any probe arrived.
     pub latency: Option<Duration>,
 }
 
-/// All frames, as a share in parts per million.
+/// 100% of frames, in parts per million.
 pub const ALL: u32 = 1_000_000;
 
-/// How a [`Shape`] is written.
+/// The serde definition of [`Shape`].
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Shape")]
 enum Written {
@@ -85,11 +84,10 @@ enum Written {
     Pareto,
 }
 
-/// What a directed link does to the frames on it. The default is an open link. Shares of frames
-/// are in parts per million ([`ALL`]).
+/// The faults of a directed link. The default is an open link. Probabilities are in parts per million ([`ALL`]).
 ///
-/// A frame may carry a whole train of TCP segments (an offloaded large frame): what happens to it
-/// happens to all of them, and what is said of packets goes by the size they have on a wire.
+/// With segmentation offload, one frame may hold many TCP segments. A fault then affects all of them, and size limits
+/// apply to the segments as they would appear on the wire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Rule {
     /// Nothing passes, and frames still held back by an earlier delay are dropped when due.
@@ -97,9 +95,9 @@ pub struct Rule {
     /// How long each frame is held back. Frames of one link keep their order while this stays the
     /// same; when it shrinks, later frames may overtake those already held.
     pub delay: Duration,
-    /// How much that varies. Frames may then overtake each other.
+    /// The variation of the delay. Jitter can reorder frames.
     pub jitter: Duration,
-    /// In which way it varies.
+    /// The distribution of the jitter.
     #[serde(with = "Written")]
     pub shape: Shape,
     /// The share of frames that are lost.
@@ -107,25 +105,24 @@ pub struct Rule {
     /// The share of frames that are held back by `reorder_by` more than the rest, so that later
     /// ones overtake them.
     pub reorder: u32,
-    /// For how long.
+    /// The extra delay of reordered frames.
     pub reorder_by: Duration,
     /// The share of frames that are delivered twice.
     pub duplicate: u32,
     /// The share of TCP and UDP packets in whose payload a bit is flipped, the checksum being left
     /// as it was: the receiving kernel finds the damage and drops the packet.
     pub corrupt: u32,
-    /// The share of those in which a bit is flipped and the checksum made right again: the
-    /// receiving program gets damaged data.
+    /// The share of TCP and UDP packets with a flipped bit and a corrected checksum, so that the receiving program gets
+    /// corrupt data.
     pub corrupt_unnoticed: u32,
-    /// Bits per second that pass; what is too much waits, up to 64 KiB or a tenth of a second's
-    /// worth if that is more, and the rest is dropped. Zero is a rate of 1.
+    /// The bandwidth limit in bits per second; zero counts as 1. Excess traffic is queued up to the larger of 64 KiB
+    /// and 100 ms of data, then dropped.
     pub rate: Option<u64>,
-    /// IP packets with more bytes than this vanish, without a word to the sender.
+    /// IP packets larger than this many bytes are dropped without notifying the sender.
     pub black_hole: Option<u32>,
     /// TCP segments don't pass; both ends get a forged reset instead.
     pub reset: bool,
-    /// The link is cut for this long, then whole for as long, and so on, from the moment the rule
-    /// was set.
+    /// The link alternates between down and up, each for this long, starting when the rule is set.
     pub flap: Option<Duration>,
 }
 
@@ -160,8 +157,8 @@ impl Rule {
         *self == Rule::OPEN
     }
 
-    /// What a link does that obeys both rules: chances are those of either happening, and of
-    /// delays, rates, sizes and periods the more hurtful counts (the shorter period of a flap).
+    /// Combines two rules. Probabilities combine as independent events. For delays, rates and sizes the more severe
+    /// value wins, and for flapping the shorter period.
     #[must_use]
     pub fn and(self, other: Rule) -> Rule {
         let either = |a: u32, b: u32| {
@@ -194,14 +191,14 @@ impl Rule {
         }
     }
 
-    /// Whether nothing passes so long after the rule was set.
+    /// Whether the link drops everything at `age` after the rule was set.
     pub fn is_cut_at(&self, age: Duration) -> bool {
         self.drop || self.flap.is_some_and(|every| (age.as_nanos() / every.as_nanos().max(1)).is_multiple_of(2))
     }
 }
 
 impl fmt::Display for Rule {
-    /// What it does, in words: "loss of 5%, delay of 20ms".
+    /// Formats a summary such as "loss of 5%, delay of 20ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let share = |ppm: u32| format!("{}%", f64::from(ppm) / 1e4);
         let mut words = Vec::new();
@@ -242,7 +239,7 @@ impl fmt::Display for Rule {
     }
 }
 
-/// What has happened on one directed link since it is there.
+/// The statistics of one directed link since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     /// Frames handed to the receiving host. One frame may carry a whole offloaded TCP segment train.
@@ -251,24 +248,24 @@ pub struct Counters {
     pub bytes: u64,
     /// Frames dropped because the link was cut.
     pub dropped: u64,
-    /// Frames held back by the link's rule, whatever became of them later.
+    /// Frames that the rule delayed, whether or not they were delivered later.
     pub delayed: u64,
     /// Frames to be held back but dropped because the queue of all held frames was full.
     pub overflowed: u64,
     /// Frames the kernel would not take from us: the receiver's backlog stayed full through all
     /// retries, or its interface was down or gone.
     pub failed: u64,
-    /// Frames dropped by chance.
+    /// Frames dropped by random loss.
     pub lost: u64,
     /// Frames held back longer than others to let them overtake.
     pub reordered: u64,
     /// Frames delivered twice.
     pub duplicated: u64,
-    /// Frames damaged.
+    /// Frames corrupted.
     pub corrupted: u64,
-    /// Frames that took their turn on a link of limited rate.
+    /// Frames queued by the rate limiter.
     pub shaped: u64,
-    /// Frames dropped because the queue before a link of limited rate was full.
+    /// Frames dropped because the rate limiter's queue was full.
     pub tail_dropped: u64,
     /// Frames dropped because they were too large.
     pub black_holed: u64,
@@ -285,43 +282,43 @@ impl Counters {
     }
 }
 
-/// What is sent over each link of a volley.
+/// The parameters of a probe burst on each link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shots {
-    /// How many datagrams, at most 100,000.
+    /// The number of datagrams, at most 100,000.
     pub count: u32,
-    /// How much each carries, in bytes, from 48 to 1472; UDP, IP and Ethernet add 42.
+    /// The payload size, from 48 to 1472 bytes. UDP, IP and Ethernet headers add 42.
     pub size: usize,
-    /// The time from one to the next.
+    /// The interval between datagrams.
     pub every: Duration,
-    /// How long to wait for the last ones: more than the longest delay.
+    /// How long to wait after the last datagram. Must exceed the longest delay.
     pub wait: Duration,
 }
 
-/// What became of a volley on one link.
+/// The result of a probe burst on one link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volley {
     /// Datagrams sent.
     pub sent: u32,
-    /// For each datagram in the order sent: how long it took, if it has arrived whole.
+    /// Each datagram's latency in send order, if it arrived intact.
     pub latencies: Vec<Option<Duration>>,
-    /// Arrivals of datagrams that had arrived before.
+    /// Duplicate arrivals.
     pub copies: u32,
-    /// Arrivals of datagrams in which one bit was wrong.
+    /// Arrivals with a flipped bit.
     pub damaged: u32,
-    /// Arrivals of datagrams after others that had been sent later.
+    /// Out-of-order arrivals.
     pub overtaken: u32,
-    /// From when the first was sent to the last arrival.
+    /// The time from the first send to the last arrival.
     pub took: Duration,
 }
 
 impl Volley {
-    /// How many datagrams have arrived whole.
+    /// The number of datagrams that arrived intact.
     pub fn arrived(&self) -> u32 {
         self.latencies.iter().flatten().count() as u32
     }
 
-    /// Of those that have arrived, the latency that a share of them (0 to 1) doesn't exceed.
+    /// The given quantile (0 to 1) of the measured latencies.
     pub fn latency(&self, share: f64) -> Option<Duration> {
         let mut sorted: Vec<Duration> = self.latencies.iter().flatten().copied().collect();
         sorted.sort_unstable();

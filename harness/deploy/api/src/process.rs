@@ -1,4 +1,4 @@
-//! Processes on hosts: what is started, and what is done to it.
+//! Starting and controlling processes on hosts.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -15,20 +15,19 @@ use crate::Error;
 /// A process to be started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
-    /// What to execute; none for this same program. A bare name is looked for in `PATH`.
+    /// The executable, or `None` for this program. A bare name is looked up in `PATH`.
     pub program: Option<PathBuf>,
     /// The arguments after the program's name.
     pub args: Vec<OsString>,
     /// Added to the environment, which is inherited otherwise.
     pub env: Vec<(OsString, OsString)>,
-    /// The file that standard output and error are appended to, where the harness runs. Made if
-    /// missing.
+    /// The file on the controller to which standard output and error are appended. Created if missing.
     pub log: PathBuf,
     /// Whether to give it a control channel on descriptor 3.
     pub control: bool,
-    /// Where it runs; none for where this program runs.
+    /// The working directory, or `None` to inherit it.
     pub working_dir: Option<PathBuf>,
-    /// A directory of the host for it to keep its data in. Made if missing.
+    /// The data directory on the host. Created if missing.
     pub data_dir: Option<PathBuf>,
 }
 
@@ -49,139 +48,137 @@ impl ProcessSpec {
     }
 }
 
-/// How a back end knows a process; no two processes of a host have had the same.
+/// A backend's identifier for a process. It is never reused on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProcessId(pub u64);
 
-/// A process on a host. When nobody holds it any more it is killed.
+/// A process on a host. Dropping the last handle kills it.
 ///
-/// Everything from [`pause`](Process::pause) on is the family of faults of processes: a back end that
-/// lacks it may refuse them.
+/// The methods from [`pause`](Process::pause) onwards implement process faults, and may fail on a backend that does not
+/// support those.
 pub trait Process: Send + Sync + fmt::Debug {
-    /// How its back end knows it.
+    /// The backend's identifier for the process.
     fn id(&self) -> ProcessId;
 
-    /// This side of the control channel, once: a stream on which the process finds the other side as
-    /// its descriptor 3. It is in blocking mode, and ends when the process does.
+    /// Takes the local end of the control channel; the process has the other end as descriptor 3. The stream is
+    /// blocking, and reaches EOF when the process exits.
     fn take_control(&self) -> Option<UnixStream>;
 
-    /// Kills it and waits until it is gone, every thread of it. Killing what has ended already does
-    /// nothing.
+    /// Kills the process and waits for all its threads to exit. Does nothing if it has already exited.
     ///
     /// # Errors
-    /// If it isn't gone after a while, or killing it is refused.
+    /// If signalling fails or the wait times out.
     fn kill(&self) -> Result<(), Error>;
 
-    /// Sends it this signal, by which it is asked to end. Only the process itself gets it: what it has started
-    /// is its own to end.
+    /// Sends a termination signal to the process only. Stopping its children is up to the process.
     ///
     /// # Errors
-    /// If that is refused.
+    /// If signalling fails.
     fn ask_to_end(&self, signal: i32) -> Result<(), Error>;
 
-    /// Waits for its end; none if it has not ended within that time.
+    /// Waits for the process to exit. Returns `None` on timeout.
     ///
     /// # Errors
-    /// If that can't be told.
+    /// If waiting fails.
     fn wait(&self, within: Duration) -> Result<Option<Exit>, Error>;
 
-    /// What it is doing, as its kernel has it now.
+    /// The current state, as reported by the kernel.
     fn state(&self) -> ProcessState;
 
-    /// CPU time it has used so far, user and system, all threads; in the end, all it ever used.
+    /// The user and system CPU time of all threads so far, or the final total after exit.
     fn cpu_time(&self) -> Duration;
 
-    /// Stops it, and returns when its kernel shows every thread of it stopped.
+    /// Stops the process, and waits until the kernel reports all its threads as stopped.
     ///
     /// # Errors
-    /// If it isn't stopped after a while (perhaps because it has ended), or that is refused.
+    /// If signalling fails or the wait times out, for example because the process has exited.
     fn pause(&self) -> Result<(), Error>;
 
-    /// Lets it go on, and returns when its kernel shows it doing so.
+    /// Resumes the process, and waits until the kernel reports it as running.
     ///
     /// # Errors
-    /// If it doesn't run after a while (perhaps because it has ended), or that is refused.
+    /// If signalling fails or the wait times out, for example because the process has exited.
     fn resume(&self) -> Result<(), Error>;
 
-    /// Lets it run for a share of the time only, until told otherwise; `None` lets it run freely, and
-    /// returns when it does. One that is [paused](Process::pause) stays so.
+    /// Throttles the process to a duty cycle. `None` removes the throttle and waits for that to take effect. A
+    /// [paused](Process::pause) process stays paused.
     ///
     /// # Errors
-    /// If that is refused.
+    /// If signalling fails.
     fn slow(&self, slowness: Option<Slowness>) -> Result<(), Error>;
 
-    /// Looks at it for so long.
+    /// Samples the process's activity for `duration`.
     fn watch(&self, duration: Duration) -> Watched;
 
-    /// How much of something it has now.
+    /// The current usage of a resource.
     ///
     /// # Errors
-    /// If it has ended, or that can't be told.
+    /// If the process has exited or cannot be inspected.
     fn used(&self, resource: Resource) -> Result<u64, Error>;
 
-    /// The limit in force on what it may have, as its kernel tells it; the largest number for none.
+    /// The active limit of a resource, or `u64::MAX` if unlimited.
     ///
     /// # Errors
-    /// If it has ended, or that can't be told.
+    /// If the process has exited or cannot be inspected.
     fn limit(&self, resource: Resource) -> Result<u64, Error>;
 
-    /// The limit with which it may have so much more than it has now.
+    /// Computes the limit that leaves `spare` above the current usage.
     ///
     /// # Errors
-    /// If it has ended, or that can't be told.
+    /// If the process has exited or cannot be inspected.
     fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, Error>;
 
-    /// Limits what it may have; `None` gives back what it had at first.
+    /// Sets the limit of a resource. `None` restores the original limit.
     ///
     /// # Errors
-    /// If it has ended, or that is refused.
+    /// If the process has exited or the kernel refuses.
     fn set_limit(&self, resource: Resource, limit: Option<u64>) -> Result<(), Error>;
 
-    /// Connects so often, from its own host, to where it listens, and says what it doesn't take in.
+    /// Opens `attempts` connections to the process from its own host, and counts those that it does not accept.
     ///
     /// # Errors
-    /// If it listens nowhere, or a connection can't be made.
+    /// If the process has no listening socket, or connecting fails.
     fn knock(&self, often: u32) -> Result<Knocked, Error>;
 }
 
-/// For how much of the time a process may run.
+/// The duty cycle of a throttled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slowness {
-    /// In parts per million.
+    /// The fraction of time that it runs, in parts per million.
     pub share: u32,
-    /// Of every slice of this length it runs the first part.
+    /// The period. The process runs at the start of each one.
     pub slice: Duration,
 }
 
-/// What was seen of a process for a while.
+/// The sampled activity of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Watched {
-    /// The share of the moments in which it was stopped.
+    /// The fraction of samples in which it was stopped.
     pub stopped: f64,
-    /// The share of one processor's time that it used.
+    /// Its CPU usage, as a fraction of one CPU.
     pub used: f64,
 }
 
-/// What became of connections to a process.
+/// The result of probing whether a process accepts connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Knocked {
-    /// How many were made.
+    /// The number of connections opened.
     pub tried: u32,
-    /// How many of them it has not taken in.
+    /// The number of connections not accepted.
     pub waiting: u32,
 }
 
-/// What a process is doing, as far as faults are concerned.
+/// The scheduling state of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ProcessState {
-    /// Some of its threads run, sleep or wait for the kernel.
+    /// At least one thread is running, sleeping or waiting in the kernel.
     Running,
     /// Every thread is stopped by a signal.
     Stopped,
-    /// It has ended, whether or not it has been reaped.
+    /// The process has exited, whether or not it has been reaped.
     Gone,
-    /// /proc can't be read, so nobody knows.
+    /// /proc could not be read.
     Unknown,
 }
 
@@ -196,17 +193,16 @@ impl fmt::Display for ProcessState {
     }
 }
 
-/// Something of which a process can be allowed only so much.
+/// A resource that can be limited per process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Resource {
-    /// Memory of its own that it can write to, in bytes: what `malloc` and stacks are made of
-    /// (`RLIMIT_DATA`). A program that can't have more usually ends itself.
+    /// Private writable memory in bytes, such as the heap and stacks (`RLIMIT_DATA`). Most programs abort at the limit.
     Memory,
     /// Open files and sockets (`RLIMIT_NOFILE`): no descriptor may have this number or a higher one.
     Descriptors,
 }
 
-/// How a process ended: its status as wait(2) has it.
+/// A process's exit status, in the encoding of wait(2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit(pub i32);
 

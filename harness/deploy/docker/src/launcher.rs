@@ -1,4 +1,4 @@
-//! Containers of Docker, or of whoever has the same commands.
+//! Launches agents in containers of Docker or a CLI-compatible engine.
 
 use std::process::Command;
 use std::sync::Mutex;
@@ -11,26 +11,25 @@ use duress_local::{Identity, Life};
 
 use crate::services::{self, Reference};
 
-/// Where the program is in a container.
+/// The directory of this program inside a container.
 const FOLDER: &str = "/.duress";
-/// What all containers of ours are labelled with; the value is their controller.
+/// The label on all our containers. Its value identifies their controller.
 const LABEL: &str = "duress.controller";
-/// Who is asked for containers unless this variable says so.
+/// The environment variable that overrides the container engine.
 const ENGINE: &str = "DURESS_ENGINE";
 
-/// What tells processes in a container how its image is started.
+/// The environment variable that passes the image's configuration into a container.
 const STARTS: &str = "DURESS_IMAGE";
 
-/// How the image of this container is started, as the engine's API has it (`Config` of an image, in JSON). Nothing in
-/// processes that are in none of ours.
+/// The `Config` object of the current container's image, as JSON. `None` outside our containers.
 pub fn image_starts() -> Option<String> {
     setting(STARTS)
 }
 
-/// Containers.
+/// The launcher of the `docker` backend.
 pub(crate) struct Docker;
 
-/// The command of the engine: what the user says, or what is there.
+/// The engine's command: the configured one, or else whichever is installed.
 fn engine() -> String {
     setting(ENGINE)
         .unwrap_or_else(|| if !is_there("docker") && is_there("podman") { "podman" } else { "docker" }.into())
@@ -81,15 +80,15 @@ impl World for Docker {
         // `hosts.memory_mb` and `hosts.cpus` come later and take precedence.
         command.args(reference.iter().flat_map(|reference| &reference.flags));
         command.arg("--label").arg(format!("{LABEL}={controller}"));
-        // The agent makes namespaces and disks of its own in there, which needs no privilege outside them but that
-        // nobody forbids it.
+        // The agent creates namespaces and FUSE mounts in the container. That needs no privilege on the host, but the
+        // default security profiles forbid it.
         for lifted in ["seccomp=unconfined", "apparmor=unconfined", "systempaths=unconfined"] {
             command.args(["--security-opt", lifted]);
         }
         command.args(["--device", "/dev/fuse", "--cap-add", "SYS_ADMIN", "--cap-add", "NET_ADMIN"]);
         command.args(["--cap-add", "SYS_PTRACE", "--user", "0", "--entrypoint", &format!("{FOLDER}/{PROGRAM}")]);
         if let Some(memory) = wanted.size.memory_mb {
-            // No more by swapping.
+            // Prevent swap from extending the limit.
             command.args(["--memory", &format!("{memory}m"), "--memory-swap", &format!("{memory}m")]);
         }
         if let Some(millis) = wanted.size.cpu_millis {
@@ -110,11 +109,11 @@ impl World for Docker {
     }
 }
 
-/// The image that nodes are made from: this program, in the user's image or in an empty one. It is kept by the engine,
-/// and made again when either has changed.
+/// Returns the node image: this program added to `base`, or to an empty image. The engine caches it until either
+/// changes.
 fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
     static MADE: Mutex<Option<(String, Carried)>> = Mutex::new(None);
-    // One at a time: the others find what the first has made.
+    // Build under the lock, so that other threads reuse the result.
     let mut made = lock(&MADE);
     let (hash, carried) = match &mut *made {
         Some(made) => made,
@@ -137,13 +136,13 @@ fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
     if inspect(&tag).is_ok() {
         return Ok(tag);
     }
-    // What the agent mounts something on must be there; an image of the user's has its own.
+    // An empty image needs the agent's mount points. A user's image already has them.
     let folders: &[&str] = if base.is_none() { &["proc", "sys", "dev", "tmp", "etc", "run"] } else { &[] };
     build(engine, base, &tag, &carried.archive(FOLDER, folders)?)?;
     Ok(tag)
 }
 
-/// Has the engine add the program to an image.
+/// Builds an image that adds this program to `base`.
 fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<(), String> {
     let recipe = format!("FROM {}\nADD program.tar /\n", base.unwrap_or("scratch"));
     let context = context(&recipe, program)?;
@@ -152,7 +151,7 @@ fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<
     fed(&mut command, &context).map(drop).map_err(|why| format!("the image {tag} can't be made: {why}"))
 }
 
-/// What the engine builds from: a recipe, and the archive that it unpacks.
+/// The build context: a Dockerfile and the archive that it unpacks.
 fn context(recipe: &str, program: &[u8]) -> Result<Vec<u8>, String> {
     let mut context = tar::Builder::new(Vec::new());
     for (name, bytes) in [("Dockerfile", recipe.as_bytes()), ("program.tar", program)] {
@@ -167,24 +166,24 @@ fn context(recipe: &str, program: &[u8]) -> Result<Vec<u8>, String> {
 /// A container whose controller is gone.
 #[derive(Debug)]
 pub struct Leftover {
-    /// What the engine calls it.
+    /// The engine's container ID.
     pub container: String,
-    /// Who it belonged to.
+    /// The controller that started the container.
     pub controller: Identity,
 }
 
 impl Leftover {
-    /// Removes it.
+    /// Removes the container.
     ///
     /// # Errors
-    /// What the engine says against that.
+    /// The engine's error message.
     pub fn remove(&self) -> Result<(), String> {
         printed(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container])).map(|_| ())
     }
 }
 
-/// Containers of ours whose controllers are gone. They end by themselves a few seconds after those, so there are some only
-/// if their engine was stopped meanwhile. Where no engine answers there are none.
+/// Lists our containers whose controllers are gone. Containers normally exit seconds after their controller, so these
+/// exist only if the engine was stopped meanwhile. Empty if no engine responds.
 pub fn leftovers() -> Vec<Leftover> {
     let ours = format!("label={LABEL}");
     let all = printed(Command::new(engine()).args(["ps", "--all", "--quiet", "--filter", &ours]));

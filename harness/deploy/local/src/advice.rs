@@ -1,5 +1,4 @@
-//! What to do when the kernel refuses. The refusal itself always comes from a real attempt; the
-//! sysctls read here only choose the words.
+//! Remedies for kernel errors. Every error comes from a real attempt; the sysctls read here only select the message.
 
 use std::fs;
 
@@ -23,7 +22,7 @@ const APPARMOR: &str = "AppArmor restricts unprivileged user namespaces here: ru
 const CONTAINER: &str = "In a container, start it with `--security-opt seccomp=unconfined --security-opt \
     apparmor=unconfined --security-opt systempaths=unconfined` (Docker, Podman) or `--privileged`";
 
-/// What to do when a user namespace (or another namespace inside it) is refused.
+/// The remedy for failing to create a user namespace, or another namespace inside it.
 pub(crate) fn user_namespace(errno: Errno) -> String {
     match errno {
         Errno::ENOSPC | Errno::EUSERS => match sysctl("user.max_user_namespaces") {
@@ -47,7 +46,7 @@ pub(crate) fn user_namespace(errno: Errno) -> String {
     }
 }
 
-/// What to do when something is refused inside the namespaces although they could be made.
+/// The remedy for an operation that is denied inside the namespaces.
 pub(crate) fn inside(errno: Errno) -> String {
     match errno {
         Errno::EPERM | Errno::EACCES if apparmor_restricts() => APPARMOR.into(),
@@ -56,7 +55,7 @@ pub(crate) fn inside(errno: Errno) -> String {
     }
 }
 
-/// What to do when a fresh /proc can't be mounted.
+/// The remedy for failing to mount a fresh /proc.
 pub(crate) fn mount_proc(errno: Errno) -> String {
     match errno {
         Errno::EPERM if !apparmor_restricts() => {
@@ -66,7 +65,7 @@ pub(crate) fn mount_proc(errno: Errno) -> String {
     }
 }
 
-/// What to do when a veth pair can't be made.
+/// The remedy for failing to create a veth pair.
 pub(crate) fn veth(errno: Errno) -> String {
     match errno {
         Errno::EOPNOTSUPP | Errno::ENODEV | Errno::ENOENT => {
@@ -76,7 +75,7 @@ pub(crate) fn veth(errno: Errno) -> String {
     }
 }
 
-/// What to do when a packet socket can't be made.
+/// The remedy for failing to create a packet socket.
 pub(crate) fn packet_socket(errno: Errno) -> String {
     match errno {
         Errno::EAFNOSUPPORT | Errno::EPROTONOSUPPORT | Errno::ESOCKTNOSUPPORT => {
@@ -86,7 +85,7 @@ pub(crate) fn packet_socket(errno: Errno) -> String {
     }
 }
 
-/// What to do when a FUSE file system can't be mounted in a sandbox.
+/// The remedy for failing to mount a FUSE file system in a sandbox.
 pub(crate) fn fuse(errno: Errno) -> String {
     match errno {
         Errno::EACCES => "/dev/fuse is closed to this user: run `sudo chmod 666 /dev/fuse` (as most distributions \

@@ -1,5 +1,4 @@
-//! The local back end as a plug: the traits of `duress-deploy-api` over hosts in namespaces, the
-//! fabric's links, clocks skewed by the vDSO, and FUSE disks.
+//! Implements the `duress-deploy-api` traits with namespaces, the fabric, vDSO clocks and FUSE disks.
 
 mod clocks;
 pub(crate) mod disks;
@@ -24,13 +23,13 @@ use duress_network::Wire;
 use crate::sandbox::{self, SandboxProcess};
 use crate::{DeployError, Local, cpu_time_self, preflight};
 
-/// Hosts as namespaces of this machine.
+/// The `local` backend, whose hosts are namespaces on this machine.
 pub static BACKEND: &dyn Backend = &Namespaces;
 
-/// Disks under the directories of this machine.
+/// Mounts fault-injecting disks on this machine.
 pub static DISKS: &dyn Disks = &disks::Mounts;
 
-/// Hosts of which some are elsewhere, and the near ends of the cables to those, in order.
+/// Creates a deployment with a local proxy for each remote host. Also returns the proxies' tunnels, in host order.
 ///
 /// # Errors
 /// As [`Local::with_elsewhere`].
@@ -67,7 +66,7 @@ impl Backend for Namespaces {
 
     fn lacks(&self, family: Family, _: &Places) -> Option<Lacking> {
         match family {
-            // Every run needs what these do.
+            // These families need nothing beyond the prerequisites of every run.
             Family::Links | Family::Frames | Family::Processes | Family::Clocks => None,
             Family::Disks => {
                 let why = preflight().fuse().err()?;
@@ -162,7 +161,7 @@ impl Site for Here {
         self.0.links().captured()
     }
 
-    /// All of it is in this program.
+    /// The fabric and the disks run in this process.
     fn cpu_time(&self) -> Duration {
         cpu_time_self()
     }

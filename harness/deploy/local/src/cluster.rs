@@ -1,8 +1,7 @@
-//! The local back end: hosts are network namespaces of this machine, inside a sandbox.
+//! A cluster whose hosts are network namespaces inside a sandbox.
 //!
-//! Each host has one interface, `eth0`, the near end of a veth pair whose far end is a port of
-//! the fabric. The fabric decides what passes; hosts know each other's Ethernet addresses from the
-//! start and speak no IPv6, so what a link carries is only what the processes on it send.
+//! Each host has one interface, `eth0`, whose veth peer is a port of the fabric. Hosts have static ARP entries and no
+//! IPv6, so a link carries only the traffic of their processes.
 
 mod agent_host;
 mod clocks;
@@ -38,8 +37,7 @@ use etc_hosts::Names;
 use hosts::Host;
 use spawn::Spawner;
 
-/// The hosts of one run, joined by a fabric. Dropping it stops the fabric; processes started on
-/// the hosts have owners of their own.
+/// The hosts of one run, joined by a fabric. Dropping it stops the fabric; processes are owned separately.
 #[derive(Debug)]
 pub struct Local {
     hosts: Vec<Host>,
@@ -47,21 +45,21 @@ pub struct Local {
     spawners: Vec<Spawner>,
     fabric: Fabric,
     prober: Prober,
-    /// What programs look names up in, unless that can't be had.
+    /// The sandbox's `/etc/hosts`, if it could be replaced.
     names: Mutex<Option<Names>>,
 }
 
 impl Local {
-    /// Makes the hosts, the links between them and the prober. When it returns, a frame has passed
-    /// from every host to every other. One per sandbox: the far ends of the links are named `p0`, `p1`,
-    /// … in the sandbox's own network namespace.
+    /// Creates the hosts, their links and the prober, and waits until every link has delivered a frame. There can be
+    /// only one cluster per sandbox, because the fabric's ports are named `p0`, `p1`, … in the sandbox's network
+    /// namespace.
     ///
-    /// Call it in a sandbox, after [`prepare_inside`](crate::sandbox::prepare_inside), on a thread
-    /// that has not entered a host.
+    /// Call it in a sandbox, after [`prepare_inside`](crate::sandbox::prepare_inside), on a thread that has not entered
+    /// a host.
     ///
     /// # Errors
-    /// If names repeat or can't be host names, if there are more than 250 hosts, or if the kernel
-    /// refuses a namespace, an interface or a socket; or if frames don't pass within 10 s.
+    /// If a name is repeated or invalid, there are more than 250 hosts, the kernel refuses a namespace, interface or
+    /// socket, or a link delivers nothing within 10 s.
     pub fn new(hosts: &[HostSpec], seed: Seed) -> Result<Local, DeployError> {
         Local::with_options(hosts, seed, &Options::default())
     }
@@ -74,11 +72,11 @@ impl Local {
         Local::with_elsewhere(hosts, &vec![false; hosts.len()], seed, options)
     }
 
-    /// [`with_options`](Self::with_options), where some hosts are elsewhere, by their places in the list. Here they
-    /// have their places on the fabric, and whoever brings their frames takes them by [`wire`](Self::wire).
+    /// Like [`with_options`](Self::with_options), but the hosts flagged in `is_remote` get only a proxy on the fabric.
+    /// Their frames are exchanged through [`wire`](Self::wire).
     ///
-    /// Probes between hosts are sent from these places and to them, over the same links and under the same rules as
-    /// everything else. What is on the other side of the wire is not probed.
+    /// Probes travel between the proxies, over the same links and rules as other traffic. The path beyond a tunnel is
+    /// not probed.
     ///
     /// # Errors
     /// As `with_options`.
@@ -103,7 +101,7 @@ impl Local {
             })
             .collect::<Result<_, DeployError>>()?;
         let prober = Prober::new(sockets).map_err(|e| DeployError::kernel("set up the prober", e))?;
-        // Ours don't need it, and most programs can do without.
+        // Bundled targets do not need name resolution, and most others work without it.
         let names = Names::publish(named(&hosts))
             .inspect_err(|e| tracing::warn!("programs can't look up hosts by their names: {e}"));
         let spawners = hosts.iter().map(|_| Spawner::default()).collect();
@@ -113,9 +111,8 @@ impl Local {
         Ok(local)
     }
 
-    /// Waits until a frame has passed over every link. An interface that has been taken up sends nothing
-    /// yet: the kernel gives it its queue a moment later, on a worker of its own, and silently drops what
-    /// is sent before that.
+    /// Waits until every link has delivered a frame. After an interface comes up, the kernel attaches its queue
+    /// asynchronously and silently drops frames until then.
     fn wait_until_frames_pass(&self) -> Result<(), DeployError> {
         const WITHIN: Duration = Duration::from_secs(10);
         const ROUND: Duration = Duration::from_millis(10);
@@ -140,7 +137,7 @@ impl Local {
         Ok(())
     }
 
-    /// The names of the hosts, in the order they were asked for.
+    /// The host names, in the order given at creation.
     pub fn hosts(&self) -> impl ExactSizeIterator<Item = &str> {
         self.hosts.iter().map(|host| host.name.as_str())
     }
@@ -150,7 +147,7 @@ impl Local {
         self.fabric.links()
     }
 
-    /// Measures who reaches whom. Places in its matrix are places in [`hosts`](Self::hosts).
+    /// The connectivity prober. Its matrix is indexed in the order of [`hosts`](Self::hosts).
     pub fn prober(&self) -> &Prober {
         &self.prober
     }
@@ -165,20 +162,19 @@ impl Local {
         self.host(name).ok().map(|host| host.reached_at())
     }
 
-    /// The near end of the cable to a host elsewhere.
+    /// Opens the local end of the tunnel to a remote host.
     ///
     /// # Errors
-    /// If there is no such host, or no packet sockets.
+    /// If the host does not exist, or packet sockets are unavailable.
     pub fn wire(&self, name: &str) -> Result<Wire, DeployError> {
         Ok(self.in_host(name, || Wire::open(hosts::INTERFACE))??)
     }
 
-    /// Gives the host another address instead of the one it has, which is dead from now on, and
-    /// lets the other hosts know how to reach it. What its processes have open at the old one
-    /// never hears anything again.
+    /// Assigns a new address to a host and updates the other hosts' ARP entries. Sockets bound to the old address
+    /// receive nothing more.
     ///
     /// # Errors
-    /// If there is no such host, if it has had 256 addresses, or the kernel refuses.
+    /// If the host does not exist, has used all its 256 addresses, or the kernel refuses.
     pub fn renumber(&self, name: &str) -> Result<Ipv4Addr, DeployError> {
         let place = self.place(name)?;
         let address = hosts::renumber(&self.hosts, place)?;
@@ -190,11 +186,11 @@ impl Local {
         Ok(address)
     }
 
-    /// Whether a host is there at an address, as another one sees it: whether it takes or refuses
-    /// a connection to the port `discard` within the time, instead of keeping silent.
+    /// Whether `address` is reachable from the host `from`: a connection to the discard port is accepted or refused
+    /// before the timeout.
     ///
     /// # Errors
-    /// If there is no host `from`, or no thread can be started in it.
+    /// If the host does not exist, or no thread can be started in it.
     pub fn answers(&self, from: &str, address: Ipv4Addr, within: Duration) -> Result<bool, DeployError> {
         const DISCARD: u16 = 9;
         let attempt = self.in_host(from, || TcpStream::connect_timeout(&(address, DISCARD).into(), within))?;
@@ -204,7 +200,7 @@ impl Local {
         })
     }
 
-    /// The host's network namespace, for a thread that is to live in it.
+    /// The host's network namespace, for a thread to enter permanently.
     ///
     /// # Errors
     /// If there is no such host.
@@ -212,12 +208,11 @@ impl Local {
         Ok(self.host(name)?.namespace.clone())
     }
 
-    /// Runs a closure on a thread of its own in the host's network namespace. Sockets made there
-    /// belong to the host wherever they are used afterwards.
+    /// Runs a closure on a new thread in the host's network namespace. Sockets created there stay in that namespace. A
+    /// panic in the closure propagates to the caller.
     ///
     /// # Errors
-    /// If there is no such host, or no thread can be started in it. A panic of the closure goes on
-    /// in the caller.
+    /// If the host does not exist, or no thread can be started in it.
     pub fn in_host<R: Send>(&self, name: &str, f: impl FnOnce() -> R + Send) -> Result<R, DeployError> {
         run_in(self.host(name)?, f)
     }

@@ -1,51 +1,50 @@
-//! Why a host, a process or the sandbox could not be had. Each error says what was tried, what
-//! the kernel answered, and what to do about it where that is known.
+//! Errors of the local backend. Each gives the operation, the kernel's error and, if known, a remedy.
 
 use std::io;
 use std::time::Duration;
 
 use duress_deploy_api::{Error, ProcessState};
 
-/// A failure of the back end. Never a fault of the target.
+/// A backend failure. It is never attributed to the target.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DeployError {
-    /// The kernel refused something the back end needs.
+    /// A system call failed.
     #[error("could not {tried}: {source}{}", hint(.advice))]
     Kernel {
-        /// What was tried, as it reads after "could not".
+        /// The operation, as a verb phrase that follows "could not".
         tried: String,
-        /// What the kernel answered.
+        /// The kernel's error.
         source: io::Error,
-        /// What to do about it; empty if nothing better is known than the answer itself.
+        /// The remedy, or empty if none is known.
         advice: String,
     },
     /// [`sandbox::prepare_inside`](crate::sandbox::prepare_inside) was called outside a sandbox, or too late.
     #[error("this process can't become the inside of a sandbox: {0}")]
     NotInSandbox(String),
-    /// The list of hosts makes no sense.
+    /// The list of hosts is invalid.
     #[error("these hosts can't be deployed: {0}")]
     Hosts(String),
     /// No host has this name.
     #[error("there is no host named {name:?}; there are {known}")]
     UnknownHost {
-        /// The name that was asked for.
+        /// The requested name.
         name: String,
-        /// The names there are.
+        /// The names of all hosts.
         known: String,
     },
-    /// Hosts are up, and frames don't pass between them.
+    /// The hosts are up, but some links deliver no frames.
     #[error(
         "no frame passed from {from} to {to} within {within:?} of their start ({links} links are silent); is the machine overloaded?"
     )]
     Silent {
         /// The sender of the first silent link.
         from: String,
-        /// Its receiver.
+        /// The receiver of that link.
         to: String,
-        /// How many links are silent.
+        /// The number of silent links.
         links: usize,
-        /// How long it was tried.
+        /// How long the links were probed.
         within: Duration,
     },
     /// The fabric could not be started.
@@ -54,13 +53,13 @@ pub enum DeployError {
     /// A process could not be started on a host.
     #[error("could not start {program} on {host}: {source}{}", hint(.advice))]
     Spawn {
-        /// What was to run.
+        /// The program to start.
         program: String,
-        /// Where.
+        /// The host's name.
         host: String,
-        /// What the kernel answered.
+        /// The kernel's error.
         source: io::Error,
-        /// What to do about it; empty if nothing better is known than the answer itself.
+        /// The remedy, or empty if none is known.
         advice: String,
     },
     /// A process did not get into the wanted state in time.
@@ -68,24 +67,24 @@ pub enum DeployError {
     State {
         /// The process, as numbered inside the sandbox.
         pid: u32,
-        /// Where it runs.
+        /// The host's name.
         host: String,
-        /// The state that was asked for.
+        /// The expected state.
         wanted: ProcessState,
-        /// The state it was last seen in.
+        /// The last observed state.
         seen: ProcessState,
-        /// How long it was given.
+        /// The timeout.
         within: Duration,
     },
 }
 
 impl DeployError {
-    /// A refusal by the kernel that speaks for itself.
+    /// A failed system call, without a remedy.
     pub(crate) fn kernel(tried: impl Into<String>, source: impl Into<io::Error>) -> DeployError {
         DeployError::Kernel { tried: tried.into(), source: source.into(), advice: String::new() }
     }
 
-    /// Adds what to do about it.
+    /// Attaches a remedy.
     pub(crate) fn advise(self, text: impl Into<String>) -> DeployError {
         match self {
             DeployError::Kernel { tried, source, .. } => DeployError::Kernel { tried, source, advice: text.into() },

@@ -1,4 +1,4 @@
-//! Naming a process so that no later one with the same number can be taken for it.
+//! Process identities that are safe against PID reuse.
 
 use std::fmt;
 use std::fs;
@@ -8,56 +8,56 @@ use std::str::FromStr;
 use procfs_core::FromRead;
 use procfs_core::process::Stat;
 
-/// A process of one boot of one machine: its number, when it was started, and where that number
-/// holds. As text it is `pid.start.namespace.boot`.
+/// Uniquely identifies a process by PID, start time, PID namespace and boot ID. Formatted as
+/// `pid.start.namespace.boot`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Identity {
     pid: u32,
     /// In clock ticks since the machine's boot.
     start: u64,
-    /// The PID namespace, by the number of its inode.
+    /// The inode number of the PID namespace.
     namespace: u64,
     boot: String,
 }
 
-/// What is known of the process that an [`Identity`] names.
+/// Whether the process with an [`Identity`] is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
-    /// It is there.
+    /// The process is running.
     Alive,
-    /// It has ended, whoever has its number now.
+    /// The process has exited, even if its PID has been reused.
     Over,
-    /// Its number belongs to another PID namespace, from which it can't be seen here.
+    /// The process is in another PID namespace, so its state is unknown.
     Elsewhere,
 }
 
 impl Identity {
-    /// This process's own.
+    /// The identity of the current process.
     ///
     /// # Errors
-    /// If /proc can't be read.
+    /// If /proc cannot be read.
     pub fn own() -> io::Result<Identity> {
         Identity::of(std::process::id())
     }
 
-    /// That of a process in this PID namespace.
+    /// The identity of a process in this PID namespace.
     ///
     /// # Errors
-    /// `NotFound` if there is none, or what /proc says.
+    /// `NotFound` if there is no such process, or the error from reading /proc.
     pub fn of(pid: u32) -> io::Result<Identity> {
         let start = stat(pid)?.starttime;
         Ok(Identity { pid, start, namespace: namespace()?, boot: boot()? })
     }
 
-    /// Its number.
+    /// The process ID.
     pub fn pid(&self) -> u32 {
         self.pid
     }
 
-    /// Whether it is still there. One that has ended and was not reaped is over.
+    /// Whether the process is still running. A zombie counts as exited.
     ///
     /// # Errors
-    /// If /proc can't be read.
+    /// If /proc cannot be read.
     pub fn life(&self) -> io::Result<Life> {
         if self.boot != boot()? {
             return Ok(Life::Over);
@@ -143,7 +143,7 @@ mod tests {
             seen = identity.life().expect("/proc");
         }
         assert_eq!(seen, Life::Over);
-        child.wait().expect("its end");
+        child.wait().expect("the child exits");
         assert_eq!(identity.life().expect("/proc"), Life::Over);
     }
 

@@ -1,19 +1,19 @@
-//! The local back end: hosts are network namespaces on this machine, joined by the fabric, inside a
-//! *sandbox* that needs no root and leaves nothing behind.
+//! The `local` backend: hosts are network namespaces on this machine, joined by the fabric, inside a *sandbox* that
+//! needs no root and leaves nothing behind.
 //!
-//! As a plug it is [`BACKEND`], and everything goes through its traits. What is behind them:
+//! The plugin is [`BACKEND`]. It works in these steps:
 //!
-//! 1. [`preflight`] tries what the kernel must allow and says what is missing.
-//! 2. The outer process calls [`sandbox::enter`], which runs this same program again as the first
-//!    process of new user, mount, PID, network, UTS and IPC namespaces.
-//! 3. The inside process calls [`sandbox::prepare_inside`] before anything else.
-//! 4. [`Local::new`] makes the hosts, their links and the prober; [`Local::spawn`] starts
-//!    processes in them, and [`Process`] kills, pauses and measures them.
+//! 1. [`preflight()`] tests the required kernel features and reports missing ones.
+//! 2. The outer process calls [`sandbox::enter`], which re-executes this program as the first process of new user,
+//!    mount, PID, network, UTS and IPC namespaces.
+//! 3. The inner process calls [`sandbox::prepare_inside`] before anything else.
+//! 4. [`Local::new`] creates the hosts, their links and the prober. [`Local::spawn`] starts processes on them, and
+//!    [`Process`] kills, pauses and measures those.
 //!
-//! Hosts that are elsewhere have their place on the fabric here ([`stand_ins`]), and are made where they are as
-//! [`Outpost`]s; what is in between is somebody else's.
+//! A remote host has a proxy on the fabric ([`stand_ins`]) and is an [`Outpost`] on its own machine. `duress-agent`
+//! connects the two.
 //!
-//! This crate knows nothing of what runs on the hosts, of checkers or of reports.
+//! This crate does not depend on targets, checkers or reports.
 
 mod advice;
 mod backend;

@@ -1,4 +1,4 @@
-//! The few rtnetlink requests the local back end makes, encoded and acknowledged synchronously.
+//! The few rtnetlink requests the local backend makes, encoded and acknowledged synchronously.
 //!
 //! Requests are collected in a [`Batch`] and sent together: one system call sets up a whole host.
 //! The formats are those of rtnetlink(7); numbers are in host byte order.
@@ -19,9 +19,8 @@ const CHUNK: usize = 64;
 
 // linux/veth.h; libc doesn't have it.
 const VETH_INFO_PEER: u16 = 1;
-/// The first index for interfaces of ours. Chosen rather than asked for, so that later requests of
-/// the same batch can name them; high enough to stay clear of the fallback tunnels some kernels
-/// put into every new namespace.
+/// The first index of our interfaces. Indices are fixed so that later requests in a batch can refer to them, and high
+/// enough to avoid the fallback tunnels that some kernels create in every namespace.
 pub(crate) const FIRST_INDEX: u32 = 100;
 /// lo is the first interface of every network namespace.
 const LOOPBACK_INDEX: u32 = 1;
@@ -33,11 +32,11 @@ pub(crate) type Mac = [u8; 6];
 pub(crate) struct VethEnd<'a> {
     /// The interface's name.
     pub(crate) name: &'a str,
-    /// Its Ethernet address.
+    /// The interface's Ethernet address.
     pub(crate) mac: Mac,
-    /// Its index, or zero to let the kernel choose.
+    /// The interface's index, or zero to let the kernel choose.
     pub(crate) index: u32,
-    /// The network namespace to make it in; none for the one the request is sent in.
+    /// The target network namespace, or `None` for the sender's.
     pub(crate) namespace: Option<BorrowedFd<'a>>,
 }
 
@@ -48,26 +47,26 @@ pub(crate) struct Batch {
 }
 
 struct Message {
-    /// What it asks for, as it reads after "could not".
+    /// The operation, as a verb phrase that follows "could not".
     tried: String,
     bytes: Vec<u8>,
 }
 
 impl Batch {
-    /// Takes lo up.
+    /// Brings the loopback interface up.
     pub(crate) fn loopback_up(&mut self) {
         self.link_up(LOOPBACK_INDEX);
     }
 
-    /// Takes the interface up.
+    /// Brings an interface up.
     pub(crate) fn link_up(&mut self, index: u32) {
         let mut body = link_header(index);
         set_up(&mut body);
         self.push(format!("take interface {index} up"), libc::RTM_NEWLINK, 0, body);
     }
 
-    /// Makes a veth pair with `end` up. The peer can't be made up at once: the kernel makes it
-    /// first, and takes no veth up that has no other end yet.
+    /// Creates a veth pair with `end` up. The peer must be brought up later: the kernel creates it first, and refuses
+    /// to bring up a veth without a peer.
     pub(crate) fn add_veth(&mut self, end: &VethEnd<'_>, peer: &VethEnd<'_>) {
         let mut body = veth_end(end);
         set_up(&mut body);
@@ -88,13 +87,13 @@ impl Batch {
         self.push(format!("give the address {address} to interface {index}"), libc::RTM_NEWADDR, create, body);
     }
 
-    /// Takes an address from the interface. With its last one it loses its neighbours.
+    /// Removes an address. Removing the last one also flushes the interface's ARP entries.
     pub(crate) fn remove_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
         let body = interface_address(index, address, prefix);
         self.push(format!("take the address {address} from interface {index}"), libc::RTM_DELADDR, 0, body);
     }
 
-    /// Pins the Ethernet address of a neighbour, so that it is never asked for.
+    /// Adds a permanent ARP entry, so that no ARP request is ever sent for it.
     pub(crate) fn add_neighbour(&mut self, index: u32, address: Ipv4Addr, mac: Mac) {
         // struct ndmsg: family, padding, index, state, flags, type.
         let mut body = vec![libc::AF_INET as u8, 0, 0, 0];
@@ -119,7 +118,7 @@ impl Batch {
         self.messages.push(Message { tried, bytes });
     }
 
-    /// The requests as they are sent.
+    /// The encoded requests.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         self.messages.iter().flat_map(|message| &message.bytes).copied().collect()
     }
@@ -171,14 +170,14 @@ fn acknowledged(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
     first_refused
 }
 
-/// The error numbers (0 for success) of the acknowledgements in what was read from the socket.
+/// The errno of each acknowledgement in a received buffer, or 0 for success.
 pub(crate) fn acknowledgements(mut read: &[u8]) -> impl Iterator<Item = i32> {
     std::iter::from_fn(move || {
         while read.len() >= HEADER {
             let length = u32::from_ne_bytes([read[0], read[1], read[2], read[3]]) as usize;
             let kind = u16::from_ne_bytes([read[4], read[5]]);
             let error = read.get(HEADER..HEADER + 4).map(|b| i32::from_ne_bytes([b[0], b[1], b[2], b[3]]));
-            // A length that can't be is the end, rather than a loop without one.
+            // Stop at an invalid length rather than loop forever.
             read = if length < HEADER { &[] } else { read.get(aligned(length)..).unwrap_or(&[]) };
             if i32::from(kind) == libc::NLMSG_ERROR {
                 return error.map(|negative| -negative);

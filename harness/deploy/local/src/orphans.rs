@@ -1,5 +1,4 @@
-//! Processes that a sandbox has left behind, should that ever happen: they carry a mark that names
-//! the controller they belong to, and that one is gone.
+//! Finds processes that outlived their sandbox, by an environment variable that names a controller that has exited.
 
 use std::fs;
 use std::io;
@@ -13,32 +12,31 @@ use nix::unistd::geteuid;
 use crate::identity::{Identity, Life};
 use crate::pidfd::PidFd;
 
-/// In this variable of their environment all processes of a sandbox carry the identity of the
-/// process that entered it.
+/// The environment variable that holds the controller's identity in every process of a sandbox.
 pub const MARK: &str = "DURESS_CONTROLLER";
 
-/// An environment that is longer than this is not looked at: no run of ours has such a one.
+/// The maximum number of bytes read from a process's environment. Our runs stay far below it.
 const MAX_ENVIRONMENT: u64 = 4 << 20;
-/// How long a killed process may take to be gone.
+/// How long a killed process may take to exit.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A process whose controller is gone.
 #[derive(Debug)]
 pub struct Leftover {
-    /// Its number in this PID namespace.
+    /// The PID in the current namespace.
     pub pid: u32,
-    /// What it was started as; empty if that can't be told.
+    /// The start of the command line, or empty if unreadable.
     pub command: String,
-    /// Who it belonged to.
+    /// The controller that started the process.
     pub controller: Identity,
     handle: PidFd,
 }
 
 impl Leftover {
-    /// Kills it, and waits until it is gone.
+    /// Kills the process and waits for it to exit.
     ///
     /// # Errors
-    /// If the kernel refuses, or it isn't gone after 5 s.
+    /// If the kernel refuses, or the process is still alive after 5 s.
     pub fn end(&self) -> io::Result<()> {
         match self.handle.send(Signal::SIGKILL) {
             Ok(()) | Err(Errno::ESRCH) => {}
@@ -51,16 +49,16 @@ impl Leftover {
     }
 }
 
-/// All processes of this user that carry the mark of a controller that is gone, in the order of
-/// their numbers. Those of controllers in other PID namespaces are nobody's business here.
+/// Lists this user's processes whose controller has exited, sorted by PID. Controllers in other PID namespaces are
+/// ignored.
 ///
 /// # Errors
-/// If /proc can't be read.
+/// If /proc cannot be read.
 pub fn leftovers() -> io::Result<Vec<Leftover>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")?.flatten() {
         let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-        // Any of these may fail because the process ends meanwhile, or is somebody else's.
+        // Inspection fails if the process exits meanwhile or belongs to another user.
         if pid != std::process::id()
             && let Ok(Some(leftover)) = look(pid)
         {
@@ -74,7 +72,7 @@ pub fn leftovers() -> io::Result<Vec<Leftover>> {
 fn look(pid: u32) -> io::Result<Option<Leftover>> {
     use std::io::Read;
     use std::os::unix::fs::MetadataExt;
-    // The handle comes first: what is read below is then read of this process, or of none.
+    // Open the pidfd first, so that PID reuse during the reads below is detected.
     let handle = PidFd::open(pid)?;
     if fs::metadata(format!("/proc/{pid}"))?.uid() != geteuid().as_raw() {
         return Ok(None);
@@ -121,8 +119,7 @@ mod tests {
             None => command.env_remove(MARK),
         };
         let sleeper = Killed(command.spawn().expect("sleep"));
-        // `spawn` returns in the middle of execve(2), when the kernel has taken the old memory away and
-        // not yet put the new environment in its place.
+        // `spawn` returns during execve(2), before the kernel has set up the new environment.
         let environment = format!("/proc/{}/environ", sleeper.0.id());
         let began = Instant::now();
         while fs::read(&environment).expect("/proc").is_empty() {
@@ -149,13 +146,13 @@ mod tests {
             all.into_iter().filter(|leftover| ours.contains(&leftover.pid)).collect::<Vec<_>>()
         };
         assert!(seen().is_empty(), "its controller is alive");
-        dead.kill().and_then(|()| dead.wait()).expect("its end");
+        dead.kill().and_then(|()| dead.wait()).expect("the controller exits");
         let found = seen();
         assert_eq!(found.iter().map(|leftover| leftover.pid).collect::<Vec<_>>(), [left.0.id()]);
         assert_eq!(found[0].command, "sleep 600");
         assert_eq!(found[0].controller.to_string(), gone);
-        found[0].end().expect("it can be ended");
-        found[0].end().expect("twice, too");
+        found[0].end().expect("the orphan can be killed");
+        found[0].end().expect("killing is idempotent");
         assert!(seen().is_empty());
     }
 }

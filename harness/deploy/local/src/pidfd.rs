@@ -1,4 +1,4 @@
-//! A process handle that can't come to mean another process: pidfd_open(2).
+//! Process handles that are safe against PID reuse: pidfd_open(2).
 #![expect(unsafe_code, reason = "neither std nor nix has stable pidfd calls")]
 
 use std::io;
@@ -9,12 +9,12 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 
-/// A handle on one process, whatever becomes of its number.
+/// A stable handle to one process.
 #[derive(Debug)]
 pub(crate) struct PidFd(OwnedFd);
 
 impl PidFd {
-    /// The handle of a child that has not been waited for (else the number may be somebody else's).
+    /// Opens a handle. The process should be an unreaped child, or the PID may have been reused.
     pub(crate) fn open(pid: u32) -> Result<PidFd, Errno> {
         // SAFETY: a system call without pointers.
         let fd = Errno::result(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })?;
@@ -33,8 +33,7 @@ impl PidFd {
         Errno::result(result).map(drop)
     }
 
-    /// Waits until every thread of the process has ended; it then can be reaped without waiting.
-    /// False if `within` has passed before.
+    /// Waits until all threads have exited, after which reaping does not block. Returns `false` on timeout.
     pub(crate) fn ended(&self, within: Duration) -> io::Result<bool> {
         let deadline = Instant::now() + within;
         loop {

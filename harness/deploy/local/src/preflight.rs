@@ -1,5 +1,4 @@
-//! The preflight: tries each thing the local back end needs, in a child that is thrown away, and
-//! says what is missing and how to get it.
+//! Tests each prerequisite of the local backend in a throwaway child, and reports missing ones with a remedy.
 
 mod attempt;
 
@@ -10,41 +9,40 @@ use nix::errno::Errno;
 use crate::advice;
 use attempt::{Outcome, Step};
 
-/// One thing that the local back end needs, or that some faults need.
+/// One prerequisite of the local backend or of some faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    /// What is needed, in words.
+    /// A description of the prerequisite.
     pub name: &'static str,
-    /// What it is needed for.
+    /// The feature that needs it.
     pub needed_for: &'static str,
-    /// Whether runs without the faults that need it can do without it.
+    /// Whether only some faults need it.
     pub optional: bool,
-    /// Whether it is there.
+    /// Whether the prerequisite is met.
     pub ok: bool,
-    /// What was refused, as the kernel says it; empty if `ok`.
+    /// The kernel's error message; empty if `ok`.
     pub missing: String,
-    /// How to get it; empty if `ok`.
+    /// The remedy; empty if `ok`.
     pub fix: String,
 }
 
-/// What the preflight found.
+/// The results of the preflight checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preflight {
-    /// The checks, in the order they were made. Those that need one that failed are left out.
+    /// The checks in execution order. Checks that depend on a failed one are omitted.
     pub checks: Vec<Check>,
 }
 
 impl Preflight {
-    /// Whether the local back end will work here.
+    /// Whether the local backend works on this machine.
     pub fn ok(&self) -> bool {
         self.checks.iter().all(|check| check.ok || check.optional)
     }
 
-    /// Whether FUSE file systems can be mounted in a sandbox, which faults of disks need; if not,
-    /// why, and what to do about it.
+    /// Checks that FUSE file systems, which disk faults need, can be mounted in a sandbox.
     ///
     /// # Errors
-    /// If they can't, or if that could not be tried.
+    /// The reason and remedy, if mounting failed or could not be attempted.
     pub fn fuse(&self) -> Result<(), String> {
         match self.checks.iter().find(|check| check.name == name(Step::Fuse)) {
             Some(check) if check.ok => Ok(()),
@@ -72,8 +70,8 @@ impl fmt::Display for Preflight {
     }
 }
 
-/// Tries what the local back end needs. Every check is a real attempt, inside namespaces that are
-/// gone when this returns; kernel settings are read only to give better advice.
+/// Tests the prerequisites of the local backend. Each check is a real attempt in temporary namespaces; kernel settings
+/// are read only to improve the advice.
 pub fn preflight() -> Preflight {
     let checks = attempt::run().into_iter().map(|Outcome { step, result }| check(step, result.err())).collect();
     Preflight { checks }
@@ -154,7 +152,7 @@ mod tests {
         for (errno, advice) in [(Errno::EACCES, "chmod"), (Errno::ENOENT, "modprobe fuse"), (Errno::EPERM, "")] {
             let without = Preflight { checks: checks(Some(errno)) };
             assert!(without.ok(), "{without}");
-            let why = without.fuse().expect_err("it is lacking");
+            let why = without.fuse().expect_err("FUSE is unavailable");
             assert!(why.contains(errno.desc()) && why.contains(advice), "{why}");
             assert!(without.to_string().contains("optional FUSE"), "{without}");
         }

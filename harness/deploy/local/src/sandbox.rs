@@ -1,18 +1,17 @@
-//! The sandbox: new user, mount, PID, network, UTS and IPC namespaces that end with their first
-//! process, so that nothing made inside can outlive a run.
+//! The sandbox: new user, mount, PID, network, UTS and IPC namespaces that end with their first process, so that
+//! nothing created inside outlives a run.
 //!
 //! Three processes take part:
 //!
-//! - *outside*: what the user started. It calls [`enter`], passes signals on and waits.
-//! - *init*: the same program executed again as process 1 of the new PID namespace. It only reaps
-//!   orphans, passes signals on and watches its lifeline; see [`prepare_inside`].
-//! - *inside*: forked from init by [`prepare_inside`], process 2. It does the work. As it isn't
-//!   process 1, it has no children but its own, and `std::process` works as usual.
+//! - The *outer process* is started by the user. It calls [`enter`], forwards signals and waits.
+//! - *Init* is this program re-executed as PID 1 of the new namespace. It reaps orphans, forwards signals and watches
+//!   its *lifeline*, a socket to the outer process.
+//! - The *inner process*, PID 2, is forked from init by [`prepare_inside`] and does the work. It inherits no orphans,
+//!   so `std::process` works normally.
 //!
-//! When outside dies, whatever the reason, init dies: by the parent-death signal (prctl(2)), and
-//! again by the end of its lifeline. When inside ends, init ends. When init ends, the kernel kills
-//! every process in the PID namespace, and with the last of them go the namespaces, the mounts and
-//! the interfaces (pid_namespaces(7)).
+//! If the outer process dies, both the parent-death signal (prctl(2)) and EOF on the lifeline terminate init. Init also
+//! exits when the inner process does. The kernel then kills every process in the PID namespace, which releases the
+//! namespaces, mounts and interfaces (pid_namespaces(7)).
 
 mod enter;
 mod init;
@@ -23,9 +22,9 @@ pub use init::{interrupted, prepare_inside};
 
 pub(crate) use enter::GO;
 
-/// The descriptor under which init inherits its lifeline. Inside, and in the processes inside
-/// starts, the number is used for the control channel, so it is never left free there.
+/// The descriptor on which init inherits its lifeline. Control channels use the same number, so the inner process keeps
+/// it reserved.
 const LIFELINE: i32 = 3;
 
-/// The exit code when the harness or its surroundings failed, as in Jepsen.
+/// The exit code for a harness or infrastructure failure, as in Jepsen.
 const INFRASTRUCTURE: i32 = 254;

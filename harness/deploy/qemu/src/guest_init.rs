@@ -1,5 +1,4 @@
-//! The first process of a virtual machine: makes the system fit for an agent, starts it, and turns the machine off when
-//! it has ended.
+//! The guest's init process: sets up the system, runs the agent, and powers off when the agent exits.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,19 +17,19 @@ use crate::launcher::{FOLDER, KEPT, MODULES, PORT};
 
 /// How long the port may take to appear.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The user's disk, if the machine has one; its partitions begin with the same.
+/// The device of the user's disk image, if any, and the prefix of its partitions.
 const DISK: &str = "/dev/vda";
-/// Where the agent keeps what is the run's.
+/// The parent of the agent's run directory.
 const RUNS: &str = "/tmp";
-/// Where programs are on most systems.
+/// The conventional search path.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// That a module is compressed (`MODULE_INIT_COMPRESSED_FILE`).
+/// The flag for a compressed module (`MODULE_INIT_COMPRESSED_FILE`).
 const COMPRESSED: u32 = 4;
 
-/// Serves as a machine's first process. Returns only if this is none.
+/// Runs as the guest's init process, and does not return on success.
 ///
 /// # Errors
-/// If it isn't.
+/// If this process is not PID 1.
 pub fn machine() -> io::Result<()> {
     if getpid().as_raw() != 1 {
         return Err(io::Error::other("only the first process of a virtual machine does this"));
@@ -38,7 +37,7 @@ pub fn machine() -> io::Result<()> {
     if let Err(error) = serve() {
         eprintln!("duress: this machine is of no use: {error}");
     }
-    // Nothing on it is to be kept.
+    // No data needs to be saved.
     reboot(RebootMode::RB_POWER_OFF).map(|never| match never {}).map_err(io::Error::from)
 }
 
@@ -48,7 +47,7 @@ fn serve() -> io::Result<()> {
         mount(Some(kind), place, Some(kind), MsFlags::empty(), nothing)?;
     }
     fs::create_dir_all("/dev/shm")?;
-    // Laid over by the hosts' names.
+    // The agent mounts the run's hosts file over this one.
     fs::write("/etc/hosts", "127.0.0.1 localhost\n")?;
     let mut modules: Vec<PathBuf> = fs::read_dir(MODULES)?.flatten().map(|entry| entry.path()).collect();
     modules.sort();
@@ -70,13 +69,13 @@ fn serve() -> io::Result<()> {
         mount(Some(&disk), RUNS, Some("ext4"), MsFlags::empty(), None::<&str>)?;
     }
     if KernelClocks::here().is_some() {
-        // Nobody sets them from a user namespace, and root's sandbox does without one where there is none to be had.
+        // Clocks cannot be set from a user namespace. Disabling those makes root's sandbox run without one.
         fs::write("/proc/sys/user/max_user_namespaces", "0")?;
     }
     let mut agent = Command::new(format!("{FOLDER}/{PROGRAM}"));
-    // The libraries that were needed to come this far are no others' business.
+    // Only init needs the library path. Do not leak it to the target.
     agent.env_remove("LD_LIBRARY_PATH").env("PATH", PATH);
-    // It is the same each time that the machine boots.
+    // The run directory must be the same after a reboot.
     agent.env("TMPDIR", RUNS).env(duress_agent::FOLDER, Path::new(RUNS).join("duress-run"));
     agent.arg("agent").stdin(port.try_clone()?).stdout(port);
     let status = agent.status()?;
@@ -84,7 +83,7 @@ fn serve() -> io::Result<()> {
     Ok(())
 }
 
-/// The disk with what outlasts a power loss, if the machine has one.
+/// The disk that survives power losses, if the VM has one.
 fn kept_disk() -> io::Result<Option<PathBuf>> {
     for entry in fs::read_dir("/sys/class/block")?.flatten() {
         if fs::read_to_string(entry.path().join("serial")).is_ok_and(|serial| serial.trim() == KEPT) {
@@ -94,8 +93,8 @@ fn kept_disk() -> io::Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// Makes the user's disk the root of everything, with this program on it. Nothing that is changed there outlives the
-/// machine.
+/// Switches the root file system to the user's disk, with this program mounted into it. Changes to the disk are
+/// discarded with the VM.
 fn go_over() -> io::Result<()> {
     const ROOT: &str = "/root";
     let nothing = None::<&str>;
@@ -109,7 +108,7 @@ fn go_over() -> io::Result<()> {
             ["ext4", "xfs"].iter().any(|kind| mount(Some(part), ROOT, Some(*kind), MsFlags::empty(), nothing).is_ok());
         let found = mounted && ["usr", "bin", "sbin"].iter().any(|folder| Path::new(ROOT).join(folder).is_dir());
         if mounted && !found {
-            // Nobody uses it.
+            // Nothing uses the mount yet.
             let _ = umount(ROOT);
         }
         found
@@ -135,7 +134,7 @@ fn go_over() -> io::Result<()> {
     Ok(())
 }
 
-/// The port that leads to the controller, once it is there.
+/// Waits for the virtio port that connects to the controller.
 fn port() -> io::Result<PathBuf> {
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {

@@ -1,4 +1,4 @@
-//! Virtual machines of QEMU: a kernel of this machine's, and this program as all there is on it.
+//! Launches agents in QEMU VMs that boot one of this machine's kernels, with this program as their only userland.
 
 mod boot;
 
@@ -21,38 +21,38 @@ use nix::sys::signal::Signal;
 
 use boot::{Kernel, Root};
 
-/// The kernel to boot, unless one is found.
+/// The environment variable that overrides the kernel to boot.
 const KERNEL: &str = "DURESS_KERNEL";
-/// What guests are run by: `kvm` or `tcg`.
+/// The environment variable that selects the accelerator: `kvm` or `tcg`.
 const ACCELERATOR: &str = "DURESS_VM_ACCELERATOR";
-/// Where the program is in a machine.
+/// The directory of this program in the guest.
 pub(crate) const FOLDER: &str = "/.duress";
-/// Where its kernel's modules are, in the order in which they are loaded.
+/// The guest's directory of kernel modules, named in load order.
 pub(crate) const MODULES: &str = "/.duress/modules";
-/// The name of the port that leads to the controller.
+/// The name of the virtio port that connects to the controller.
 pub(crate) const PORT: &str = "duress";
-/// The name of the disk with what outlasts a power loss.
+/// The serial number of the disk that survives power losses.
 pub(crate) const KEPT: &str = "duress-kept";
-/// How much fits on it.
+/// The size of created disks, in bytes.
 const ROOM: u64 = 4 << 30;
-/// What a machine needs of its kernel, beside what is built in.
+/// The kernel modules that every guest needs, unless built in.
 const NEEDED: &[&str] = &["virtio_pci", "virtio_console", "veth", "fuse"];
-/// What it needs beside that for a disk of ours.
+/// The additional modules for the persistent disk.
 const NEEDED_TO_KEEP: &[&str] = &["virtio_blk", "crc32c_generic", "ext4"];
-/// And for one of the user's, with the file systems that are on most.
+/// The additional modules for a user's disk image, covering the common file systems.
 const NEEDED_FOR_DISKS: &[&str] = &["virtio_blk", "crc32c_generic", "ext4", "xfs"];
 
-/// What a kernel is told so that it boots sooner, most of all where it is emulated: nobody attacks it, and programs that
-/// are always at the same addresses are translated once.
+/// Kernel parameters that speed up booting, especially under emulation. The guest needs no hardening, and without
+/// address randomization QEMU translates each program only once.
 const QUICK: &str = "quiet mitigations=off cryptomgr.notests init_on_alloc=0 nokaslr norandmaps no_timer_check";
 
-/// What the emulator makes.
+/// The QEMU machine type.
 const MACHINE: &str = if cfg!(target_arch = "aarch64") { "virt" } else { "q35" };
 
-/// Virtual machines.
+/// The launcher of the `vm` backend.
 pub(crate) struct Machines;
 
-/// The emulator of machines like this one.
+/// The QEMU executable for this machine's architecture.
 fn emulator() -> String {
     format!("qemu-system-{}", std::env::consts::ARCH)
 }
@@ -89,12 +89,12 @@ impl World for Machines {
         }
     }
 
-    /// The disk that its programs are on, if they are on one.
+    /// The path of the user's disk image, if any.
     fn place(&self, _: usize, _: &str, places: &Places) -> Option<String> {
         places.disk.as_ref().map(|disk| disk.to_string_lossy().into_owned())
     }
 
-    /// A machine doesn't notice that nobody listens to it, and nothing on it is to be kept.
+    /// A VM does not notice a disconnection, and holds no data worth saving.
     fn ends_by_itself(&self) -> bool {
         false
     }
@@ -113,8 +113,8 @@ impl World for Machines {
         let memory = wanted.size.memory_mb.unwrap_or(memory);
         let cpus = wanted.size.cpu_millis.map_or(1, |millis| millis / 1000).to_string();
         let mut command = Command::new(emulator());
-        // SAFETY: a single system call on nothing but numbers.
-        #[expect(unsafe_code, reason = "only the child itself can ask to die with whoever started it")]
+        // SAFETY: a single system call with only integer arguments.
+        #[expect(unsafe_code, reason = "the parent-death signal must be set in the child")]
         unsafe {
             command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
         }
@@ -133,13 +133,13 @@ impl World for Machines {
             &memory.to_string(),
         ]);
         if let Some(disk) = &wanted.place {
-            // What is written to it goes with the machine.
+            // Snapshot mode discards writes when the VM exits.
             let file = told(Path::new(disk));
             let drive = format!("file={file},format={},if=none,id=disk,snapshot=on", format(Path::new(disk))?);
             command.args(["-drive", &drive, "-device", "virtio-blk-pci,drive=disk"]);
         }
         if wanted.keeps {
-            // What it has written is safe here, whatever becomes of the machine, so nothing need be synced once more.
+            // Completed writes survive in the host's page cache when the VM dies, so QEMU need not sync them.
             let drive =
                 format!("file={},format=raw,if=none,id=kept,cache=unsafe,file.locking=off", kept(&wanted.host)?);
             command.args(["-drive", &drive, "-device", &format!("virtio-blk-pci,drive=kept,serial={KEPT}")]);
@@ -160,14 +160,14 @@ impl World for Machines {
             }
         };
         let console = if cfg!(target_arch = "aarch64") { "ttyAMA0" } else { "ttyS0" };
-        // What the kernel doesn't know becomes the first process's environment. That one finds its libraries by it:
-        // until /proc is there, it can't tell where it is itself.
+        // Unknown kernel parameters become init's environment. Init needs the library path, because it cannot resolve
+        // its own location until /proc is mounted.
         let libraries = format!("LD_LIBRARY_PATH={FOLDER}");
         let clocks = if wanted.clocks == Whose::Machine { KERNEL_CLOCKS_PARAMETER } else { "" };
         let boots =
             format!("console={console} {QUICK} panic=-1 {clocks} {libraries} {first}={FOLDER}/{PROGRAM} -- machine");
         command.args(["-append", &boots]);
-        // The kernel's last words are on standard error, and the agent speaks on the port.
+        // The console goes to standard error, and the agent uses the virtio port.
         command.args(["-chardev", "file,id=console,append=on,path=/dev/stderr", "-serial", "chardev:console"]);
         command.args(["-device", "virtio-serial-pci", "-chardev", "stdio,id=agent,signal=off"]);
         command.args(["-device", &format!("virtserialport,chardev=agent,name={PORT}")]);
@@ -175,7 +175,7 @@ impl World for Machines {
     }
 }
 
-/// A host's disk with what outlasts a power loss: an empty one, unless the machine was there before.
+/// The escaped path of a host's persistent disk, which is created on the first boot.
 fn kept(host: &str) -> Result<String, String> {
     let path = broker::own_folder().map_err(|e| e.to_string())?.join(format!("{host}.disk"));
     if !path.exists() {
@@ -184,11 +184,11 @@ fn kept(host: &str) -> Result<String, String> {
     Ok(told(&path))
 }
 
-/// Makes a disk with a file system: an empty one, or one with what is in a folder, which nobody needs after a crash.
+/// Creates an ext4 image. One that is populated from `contents` has no journal, since it need not survive a crash.
 fn make_disk(path: &Path, with: Option<&Path>) -> Result<(), String> {
     let made = fs::File::create(path).and_then(|file| file.set_len(ROOM));
     made.map_err(|e| format!("can't make {}: {e}", path.display()))?;
-    // Users don't have its folder on their PATH.
+    // `mke2fs` is usually not on an unprivileged user's PATH.
     let paths = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
     let mut make = Command::new("mke2fs");
     make.args(["-q", "-t", "ext4", "-E", "lazy_itable_init=1,lazy_journal_init=1"]).env("PATH", paths);
@@ -198,12 +198,12 @@ fn make_disk(path: &Path, with: Option<&Path>) -> Result<(), String> {
     printed(make.arg(path)).map(drop)
 }
 
-/// A path among the emulator's options: its commas are doubled.
+/// Escapes a path for a QEMU option by doubling its commas.
 fn told(path: &Path) -> String {
     path.display().to_string().replace(',', ",,")
 }
 
-/// How a disk is written down in its file.
+/// Detects the format of a disk image.
 fn format(disk: &Path) -> Result<&'static str, String> {
     let mut first = [0; 4];
     let read = fs::File::open(disk).and_then(|mut file| io::Read::read_exact(&mut file, &mut first));
@@ -211,8 +211,7 @@ fn format(disk: &Path) -> Result<&'static str, String> {
     Ok(if first == *b"QFI\xfb" { "qcow2" } else { "raw" })
 }
 
-/// The processor runs guests itself where it can. On machines that are guests themselves it may be that KVM is there, and
-/// no guest gets anywhere: so one is tried.
+/// Prefers KVM if it works. Under nested virtualization KVM may be present but unusable, so this boots a test guest.
 fn usual_accelerator(kernel: &Kernel) -> &'static str {
     static KNOWN: OnceLock<bool> = OnceLock::new();
     let works = KNOWN.get_or_init(|| {
@@ -221,7 +220,7 @@ fn usual_accelerator(kernel: &Kernel) -> &'static str {
     if *works { "kvm" } else { "tcg" }
 }
 
-/// Whether KVM boots a kernel in time. It has nothing to run, gives up, and the emulator ends.
+/// Whether KVM boots a kernel in time. The kernel finds no init and panics, which makes QEMU exit.
 fn a_guest_runs(kernel: &Kernel) -> io::Result<bool> {
     const PATIENCE: Duration = Duration::from_secs(4);
     let mut guest = Command::new(emulator())

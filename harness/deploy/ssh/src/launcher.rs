@@ -1,6 +1,6 @@
-//! Hosts that are reached by SSH: by the user's own client, so with their keys, agent, names and known hosts.
+//! Launches agents through the user's SSH client, and so with their keys, SSH agent, aliases and known hosts.
 //!
-//! Nothing is assumed of them but Linux, `sh` and `tar`: not the processor, the user's shell, or where programs may be.
+//! A host needs only Linux, `sh` and `tar`. Its architecture, login shell and executable directories may vary.
 
 mod upload;
 
@@ -14,39 +14,39 @@ use duress_agent::{ON_THEIR_NETWORK, Wanted, World, packet_filter_error, packet_
 use duress_deploy_api::{Family, HostSpec, Lacking, Network, Places};
 use duress_local::MARK;
 
-/// Destinations with commas between them, or `@` and a file that has them, for scenarios that name none.
+/// The environment variable with the default destinations: a comma-separated list, or `@FILE`.
 const HOSTS: &str = "DURESS_HOSTS";
-/// The client, unless this variable names another.
+/// The environment variable that overrides the SSH client.
 const CLIENT: &str = "DURESS_SSH";
 
-/// Hosts behind SSH.
+/// The launcher of the `ssh` backend.
 pub(crate) struct Ssh;
 
-/// The client with what every call of it needs: nobody is there to be asked for a password.
+/// A non-interactive SSH command for `destination`.
 fn client(destination: &str) -> Command {
     let mut command = Command::new(setting(CLIENT).as_deref().unwrap_or("ssh"));
     command.args(["-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10"]);
-    // `host:port` is what people write, and what the client takes as a name.
+    // Users write `host:port`, which the client would take for a host name.
     let port = !destination.contains("://") && (destination.matches(':').count() == 1 || destination.contains("]:"));
     command.arg("--").arg(if port { format!("ssh://{destination}") } else { destination.into() });
     command
 }
 
-/// A line for `sh`, as it is told to whichever shell the user has. It must be without `'`, `!` and `\`, about which
-/// shells disagree.
+/// Wraps a command so that any login shell passes it to `sh`. It must not contain `'`, `!` or `\`, which shells treat
+/// differently.
 fn in_sh(line: &str) -> String {
     debug_assert!(!line.contains(['\'', '!', '\\', '\n']), "{line}");
     format!("exec sh -c '{line}'")
 }
 
-/// Where nodes are wanted: as the scenario has it, or the user.
+/// The SSH destinations from the scenario, or else from the environment.
 fn named(places: &Places) -> Result<Vec<String>, String> {
     if !places.ssh.is_empty() {
         return Ok(places.ssh.clone());
     }
     let mut said = setting(HOSTS).unwrap_or_default();
     if let Some(file) = said.strip_prefix('@') {
-        // It may be a pipe, or be changed while nodes are placed.
+        // Read the file only once: it may be a pipe, or change while nodes are placed.
         static TEXT: std::sync::OnceLock<Result<String, String>> = std::sync::OnceLock::new();
         let read = || std::fs::read_to_string(file).map_err(|e| format!("can't read {file}, which {HOSTS} names: {e}"));
         said = TEXT.get_or_init(read).clone()?;
@@ -55,7 +55,7 @@ fn named(places: &Places) -> Result<Vec<String>, String> {
     Ok(lines.flat_map(|line| line.split(',')).flat_map(str::split_whitespace).map(str::to_owned).collect())
 }
 
-/// The same, after that was [checked](World::check).
+/// The SSH destinations, once they have been [validated](World::check).
 fn destinations(places: &Places) -> Vec<String> {
     named(places).unwrap_or_default()
 }
@@ -82,7 +82,7 @@ impl World for Ssh {
         if places.network == Network::Overlay {
             return Ok(());
         }
-        // A host is known by its address there.
+        // On the hosts' own network, each node needs its own address.
         let nodes = hosts.iter().filter(|host| host.node).count();
         let named = named.len();
         if named < nodes {
@@ -110,7 +110,7 @@ impl World for Ssh {
                            leave `network: host` out for the rest";
                 Some(Lacking { family, needs: "a network of Duress's own".into(), why: why.into() })
             }
-            // Inside the sandbox nobody can be reached, and the site knows better.
+            // The hosts are unreachable from inside the sandbox, where the deployment does this check itself.
             (Network::Host, Family::Links) if std::env::var_os(MARK).is_none() => {
                 let tried = |to: String| Some(format!("{to}: {}", packet_filter_error(&mut client(&to))?));
                 destinations(places).into_iter().find_map(tried).map(packet_filter_unsupported)
@@ -156,9 +156,9 @@ impl World for Ssh {
         let mut command = client(destination);
         command.arg(in_sh(&match (&wanted.again, wanted.run) {
             (Some(there), _) => format!("exec {agent} --again \"{}\"", there.display()),
-            // Touched, it is known to be in use.
+            // Touching the directory marks the cached copy as in use.
             (None, None) => format!("touch {folder}; exec {agent} --lasting {network}"),
-            // One that fails leaves the others on its host the time to start, and to say why they do.
+            // After a failure, delay the removal so that other agents on this host can start and report their errors.
             (None, Some(_)) => format!("{agent} --lasting {network} || sleep 2; rm -rf {folder}"),
         }));
         Ok(command)

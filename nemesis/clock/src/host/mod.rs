@@ -122,7 +122,7 @@ impl HostClock {
         }
     }
 
-    /// Samples [`read`](Self::read) until `enough` accepts the samples or `within` has passed.
+    /// Samples [`read`](Self::read) until `is_done` accepts the samples or `timeout` has passed.
     ///
     /// # Errors
     /// As `read`.

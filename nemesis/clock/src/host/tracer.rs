@@ -15,7 +15,7 @@ use super::timers::{Timers, field};
 use super::translate::{self, Translator};
 use crate::{Change, Clock, ClockError, State, patch};
 
-/// The most processes that one verification reports as unpatched.
+/// The maximum number of unpatched processes that one verification reports.
 const MAX_REPORTED: usize = 256;
 
 /// The state of the program that a process runs.

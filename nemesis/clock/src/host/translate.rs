@@ -13,8 +13,8 @@ use crate::{Clock, data};
 
 /// The bytes below the stack pointer that a leaf function may use on x86-64.
 const RED_ZONE: u64 = 128;
-/// After a step back, so many of a thread's system calls are checked for a read of the wall clock.
-/// From then on the thread is assumed to know the new time.
+/// The number of a thread's system calls that are checked for a wall-clock read after a step back. After that, the
+/// thread is assumed to know the new time.
 const MAX_CHECKED_CALLS: u32 = 64;
 
 /// A system call that needs more work when it exits.

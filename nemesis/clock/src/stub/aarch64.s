@@ -32,7 +32,7 @@ duress_stub_clock_gettime:
     stp x2, x3, [x1]
     mov x0, #0
 2:  ret
-    // Which of the three skewed clocks a clock id is; 255 for none.
+    // Maps a clock id to one of the three skewed clocks, or to 255.
 7:  .byte 0, 1, 255, 255, 255, 0, 1, 2
 
     // int gettimeofday(struct timeval *x0, struct timezone *x1)
@@ -66,8 +66,8 @@ duress_stub_gettimeofday:
     .hidden duress_stub_time
 duress_stub_time:
 
-    // x2, x3: true time in s and ns, w9: which clock -> x2, x3: the time to tell.
-    // Changes x4 to x6, x9 to x16.
+    // x2, x3: true time in s and ns, w9: clock index -> x2, x3: the skewed time.
+    // Clobbers x4 to x6, x9 to x16.
     .balign 16
 8:  mov x10, #0xca00
     movk x10, #0x3b9a, lsl #16

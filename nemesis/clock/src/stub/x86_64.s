@@ -1,9 +1,9 @@
 // Replacements of the vDSO's clock functions on x86-64, System V calling convention. They are
 // copied into another process: position-independent, no symbols but these, and everything they
-// read lies in the page that follows (`Data` in stub.rs; offsets must agree with it).
+// read lies in the page that follows (see data.rs; offsets must agree with it).
 //
-// Each asks the kernel for the true time, counts the read, and answers with
-//     value + d + (d * rate >> 32) [+ other in odd periods],   d = true - base.
+// Each gets the true time from the kernel, counts the read, and returns
+//     value + d + (d * rate >> 32) [+ strobe_offset in odd periods],   d = true - base.
 // The system call carries `COOKIE` (stub.rs) as an unused fourth argument, which exempts it from
 // the seccomp filter of a supervised host.
     .pushsection .text.duress_stub, "ax", @progbits
@@ -41,7 +41,7 @@ duress_stub_clock_gettime:
     mov qword ptr [rsi + 8], rdx
     xor eax, eax
 2:  ret
-    // Which of the three skewed clocks a clock id is; 255 for none.
+    // Maps a clock id to one of the three skewed clocks, or to 255.
 7:  .byte 0, 1, 255, 255, 255, 0, 1, 2
 
     // int gettimeofday(struct timeval *rdi, struct timezone *rsi)
@@ -101,8 +101,8 @@ duress_stub_time:
     mov qword ptr [rdi], rax
 2:  ret
 
-    // rax: true time in ns, ecx: which clock -> rax: the time to tell.
-    // Changes rcx, rdx, r8 to r11.
+    // rax: true time in ns, ecx: clock index -> rax: the skewed time.
+    // Clobbers rcx, rdx, r8 to r11.
     .balign 16
 8:  lea r8, [rip + duress_stub_start + 4096]
     lock inc qword ptr [r8 + rcx * 8 + 32]
@@ -117,8 +117,8 @@ duress_stub_time:
     je 3f
     sub rax, qword ptr [r8]
     jns 1f
-    // This setting is younger than the time that was asked for: no clock that must ascend may
-    // tell less than what was told when it began.
+    // The setting is newer than the true time just read. A monotonic clock must not return
+    // less than its value when the setting took effect.
     test ecx, ecx
     jz 1f
     xor eax, eax

@@ -1,5 +1,4 @@
-//! Real programs that nobody here wrote the runtime of: each must see the jump, the drift and, after
-//! the heal, the true time.
+//! Tests with real language runtimes: each must see a jump, a drift and, after healing, the true time.
 
 mod host;
 
@@ -28,7 +27,7 @@ impl Program {
         let stdin = child.stdin.take().expect("stdin");
         let stdout = BufReader::new(child.stdout.take().expect("stdout"));
         let mut program = Program { child, stdin, stdout };
-        // Interpreters take their time to start.
+        // Wait until the program has started; interpreters are slow.
         program.ask();
         program
     }
@@ -45,7 +44,7 @@ impl Program {
         (numbers.next().expect("wall"), numbers.next().expect("monotonic"))
     }
 
-    /// What it says of its wall clock, and the true time of that moment: the best of some tries.
+    /// The program's wall-clock reading and the corresponding true time.
     fn wall(&mut self) -> (i64, i64) {
         nearest(|| self.ask().0)
     }
@@ -66,7 +65,7 @@ fn true_now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_nanos() as i64
 }
 
-/// A clock's answer and the true time of about that moment, of the quickest of 30 answers.
+/// A clock reading and the corresponding true time, from the fastest of 30 round trips.
 fn nearest(mut ask: impl FnMut() -> i64) -> (i64, i64) {
     let one = |_| {
         let before = true_now();
@@ -78,7 +77,7 @@ fn nearest(mut ask: impl FnMut() -> i64) -> (i64, i64) {
     (best.1, best.2)
 }
 
-/// Jump, drift and heal, of a wall clock that answers in steps of `resolution` ns.
+/// Checks jump, drift, freeze and heal on a wall clock whose granularity is `resolution` ns.
 fn sees_everything(name: &str, pid: i32, resolution: i64, mut wall: impl FnMut() -> (i64, i64)) {
     let ahead = |(told, at): (i64, i64)| told - at;
     let close = |what: &str, is: i64, should: i64| {
@@ -144,7 +143,7 @@ fn a_dynamic_c_program() {
 #[test]
 fn python() {
     let mut program = Program::start(Command::new("python3").arg(source("clock.py")));
-    // A launcher may stand before the interpreter.
+    // The interpreter may be the child of a launcher.
     let pid = *family(program.pid()).last().expect("itself");
     sees_everything("python3", pid, 1, || program.wall());
     let mut command = Command::new("python3");
@@ -222,7 +221,7 @@ fn redis() {
 #[test]
 fn a_monotonic_clock_never_runs_backwards() {
     let folder = tempfile::tempdir().expect("a folder");
-    // Its two threads end the program if they see a clock run backwards.
+    // The program's two threads exit it if they see a clock run backwards.
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("2"));
     let pid = program.pid();
     let mono = |change| skew(pid, &[(Clock::Monotonic, change)]);
@@ -238,13 +237,13 @@ fn a_monotonic_clock_never_runs_backwards() {
     assert!(matches!(mono(strobe), Err(ClockError::Backwards(..))));
     let healed = mono(Change::Reset).expect("reset");
     let kept = healed.of(Clock::Monotonic);
-    assert!(kept.skewed && kept.rate_ppm == 0.0, "it keeps what it is ahead: {kept:?}");
+    assert!(kept.skewed && kept.rate_ppm == 0.0, "the clock must keep its offset: {kept:?}");
     let (told, at) = program.monotonic();
     let ahead = told - at - before;
     assert!((ahead - kept.ahead_ns).abs() < 20 * MS, "{ahead} and not {kept:?}");
     // About 500 ms - 50 ms + 1 s; sleeps may take longer on a busy machine.
     assert!((1_200 * MS..10_000 * MS).contains(&ahead), "{ahead}");
-    // The wall clock never noticed.
+    // The wall clock is unaffected.
     let (told, at) = program.wall();
     assert!((told - at).abs() < 20 * MS);
 }
@@ -332,7 +331,7 @@ fn a_child_by_fork_inherits_and_a_program_it_executes_does_not() {
 #[test]
 fn a_watch_sees_reads_rates_and_flips() {
     let folder = tempfile::tempdir().expect("a folder");
-    // Its thread reads clocks all the time.
+    // The program's thread reads the clocks continuously.
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("1"));
     let (pid, long) = (program.pid(), Duration::from_secs(20));
     let strobe = Change::Strobe { by: SECOND, every: Duration::from_millis(5) };
@@ -345,7 +344,7 @@ fn a_watch_sees_reads_rates_and_flips() {
     assert!(seen.reads(Clock::Realtime) > 0 && seen.reads(Clock::Monotonic) > 0 && seen.reads(Clock::Boottime) == 0);
     assert!((seen.ppm(Clock::Monotonic) - 500.0).abs() < 1.0, "{}", seen.ppm(Clock::Monotonic));
     assert_eq!(seen.ppm(Clock::Boottime), 0.0);
-    // The program's own account agrees: half a thousandth more than passed.
+    // The program's own readings show the same 500 ppm.
     let (told, at) = program.monotonic();
     thread::sleep(Duration::from_millis(500));
     let (later, at_later) = program.monotonic();
@@ -353,21 +352,21 @@ fn a_watch_sees_reads_rates_and_flips() {
     assert!((ppm - 500.0).abs() < 400.0, "{ppm}");
 }
 
-/// What shows that a program is out of reach: it tells the time, and no read is counted.
+/// A program that bypasses the vDSO is detectable: it reports the time, but no read is counted.
 #[test]
 fn a_program_that_bypasses_the_vdso_is_found_out() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("raw"));
     skew(program.pid(), &[(Clock::Realtime, Change::Jump(3_600 * SECOND))]).expect("jump");
     let (told, at) = program.wall();
-    assert!((told - at).abs() < 20 * MS, "it asks the kernel: {}", told - at);
+    assert!((told - at).abs() < 20 * MS, "direct system calls must return the true time: {}", told - at);
     let seen = watch(program.pid(), Duration::from_millis(20), |_| false).expect("watched");
     assert_eq!(seen.reads(Clock::Realtime), 0);
     assert_eq!(seen.last.of(Clock::Realtime).reads, 0);
-    assert_eq!(seen.range(Clock::Realtime), (3_600 * SECOND, 3_600 * SECOND), "what it would be told");
+    assert_eq!(seen.range(Clock::Realtime), (3_600 * SECOND, 3_600 * SECOND), "the offset must still be configured");
 }
 
-/// The kernel tells of a first thread's death only when the others' has been taken notice of.
+/// The kernel reports the leader's death only after the other threads have been reaped.
 #[duress_testkit::requires("cc")]
 #[test]
 fn a_process_with_threads_is_killed_while_it_is_skewed() {
@@ -379,7 +378,7 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
         let skewer = thread::spawn(move || {
             let changes = [Change::Rate(500.0), Change::Reset].into_iter().cycle().take(1_000_000);
             let error = changes.map(|change| skew(pid, &[(Clock::Realtime, change)])).find_map(Result::err);
-            // It is still there to trace what it has not let go.
+            // Check while this thread is alive, because its exit would detach any leaked tracees.
             let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
             let status = |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("status")).ok();
             let others = threads.filter(|thread| thread.file_name() != pid.to_string().as_str());
@@ -389,7 +388,7 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
         thread::sleep(Duration::from_micros(500 + 97 * round));
         program.child.kill().expect("it is killed");
         let Ok((error, held)) = ended.recv_timeout(Duration::from_secs(30)) else {
-            // Whoever waited for it would wait for ever, too.
+            // Dropping the program would wait for it and hang too.
             std::mem::forget(program);
             panic!("round {round}: the skew never came to an end");
         };

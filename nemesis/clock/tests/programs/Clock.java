@@ -1,5 +1,5 @@
 // Answers each line with the wall clock and the monotonic clock, in nanoseconds. If the line holds a
-// number, two timed waits of so many milliseconds come first, one on each clock.
+// number, two timed waits of that many milliseconds come first, one on each clock.
 import java.io.*;
 import java.time.Instant;
 import java.util.concurrent.locks.LockSupport;

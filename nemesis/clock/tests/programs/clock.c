@@ -1,5 +1,5 @@
 // Answers each line with the wall clock and the monotonic clock, in nanoseconds. With an argument
-// N it also has N threads that read clocks all the time; with `raw` it asks the kernel itself.
+// N it also has N threads that read clocks all the time; with `raw` it bypasses the vDSO.
 #define _GNU_SOURCE
 #include <pthread.h>
 #include <stdio.h>
@@ -41,7 +41,7 @@ int main(int argc, char **argv) {
     while (fgets(line, sizeof line, stdin)) {
         struct timeval tv;
         long long wall, mono, gap = 0, sgap = 0;
-        // All the ways to the wall clock must agree; microseconds are rounded down twice, and the
+        // All wall-clock functions must agree; microseconds are rounded down twice, and the
         // kernel's own time() is a tick late. Between two reads the clock may be changed, so they are
         // tried again.
         for (int tries = 0; tries < 10; tries++) {

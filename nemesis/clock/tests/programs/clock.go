@@ -1,5 +1,5 @@
-// Answers each line with the wall clock and (what the runtime lets see of) the monotonic clock, in
-// nanoseconds. If the line holds a number, two timed waits of so many milliseconds come first.
+// Answers each line with the wall clock and the Go monotonic clock, in
+// nanoseconds. If the line holds a number, two timed waits of that many milliseconds come first.
 package main
 
 import (

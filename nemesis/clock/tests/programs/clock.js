@@ -1,5 +1,5 @@
 // Answers each line with the wall clock and the monotonic clock, in nanoseconds. If the line holds a
-// number, two timed waits of so many milliseconds come first.
+// number, two timed waits of that many milliseconds come first.
 require('readline').createInterface({ input: process.stdin }).on('line', async (line) => {
   if (line) {
     await new Promise((resolve) => setTimeout(resolve, Number(line)));

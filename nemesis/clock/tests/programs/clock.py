@@ -1,5 +1,5 @@
 # Answers each line with the wall clock and the monotonic clock, in nanoseconds. If the line holds a
-# number, two timed waits of so many milliseconds come first.
+# number, two timed waits of that many milliseconds come first.
 import sys, threading, time
 for line in sys.stdin:
     if line.strip():

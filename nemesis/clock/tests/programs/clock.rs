@@ -1,5 +1,5 @@
 //! Answers each line with the wall clock and the time since its start, in nanoseconds. If the line
-//! holds a number, two timed waits of so many milliseconds come first.
+//! holds a number, two timed waits of that many milliseconds come first.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant, UNIX_EPOCH};

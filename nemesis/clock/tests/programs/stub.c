@@ -1,5 +1,5 @@
 // Runs the stub by itself: argv holds the 18 words of a block of settings. For each function one
-// line: the clock, the true time before, the time told, the true time after.
+// line: the clock, the true time before, the skewed time, the true time after.
 #define _GNU_SOURCE
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,7 +57,7 @@ int main(int argc, char **argv) {
     if (kept != told || seconds(0) < told) return 8;
     printf("4 %lld %lld %lld\n", before, told * 1000000000LL, after);
 #endif
-    // Other clocks are true, and what the kernel refuses is refused.
+    // Other clocks are not skewed, and kernel errors are passed on.
     before = true_ns(CLOCK_MONOTONIC_RAW);
     if (get(CLOCK_MONOTONIC_RAW, &t)) return 9;
     if (t.tv_sec * 1000000000LL + t.tv_nsec < before) return 10;

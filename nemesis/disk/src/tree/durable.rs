@@ -31,7 +31,7 @@ impl Tree {
         }
         self.moves.retain(|(a, _)| !together.contains(a));
         self.changed.retain(|inode| !together.contains(inode));
-        // New names first, so that nothing that was moved is nowhere.
+        // Add new names first, so that a moved file always has a name.
         let mut gone = Vec::new();
         for inode in together {
             // Syncing its parent may have released it.
@@ -45,7 +45,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Makes a directory's new names durable. Returns the durable ones that it doesn't have any more.
+    /// Makes a directory's new names durable. Returns the durable names that have been removed.
     fn show_new(&mut self, inode: u64) -> nix::Result<Names> {
         let Directory { entries, durable, .. } = self.directory(inode)?;
         let differs = |other: &Names, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
@@ -56,7 +56,7 @@ impl Tree {
         for (name, child) in new {
             let path = place.as_ref().map(|place| place.join(&name));
             if let Some(old) = gone.remove(&name) {
-                // Only a file's name passes to another file in one step.
+                // Only a file can atomically replace another file.
                 let is_file = |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, Kind::File(_)));
                 let files = [old, child].iter().all(is_file);
                 if let Some(path) = &path
@@ -80,7 +80,7 @@ impl Tree {
         Ok(gone)
     }
 
-    /// Makes it durable that a directory doesn't have these names any more.
+    /// Makes the removal of these names durable.
     fn hide_gone(&mut self, inode: u64, gone: Names) -> nix::Result<()> {
         if !self.inodes.contains_key(&inode) {
             return Ok(());
@@ -96,7 +96,7 @@ impl Tree {
         Ok(())
     }
 
-    /// An inode has lost its durable name in `parent`.
+    /// Drops an inode's durable link in `parent`.
     fn release(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
         let released = self.inode_mut(inode)?;
         released.durable_names -= 1;
@@ -108,7 +108,7 @@ impl Tree {
         self.collect(inode)
     }
 
-    /// Puts what is durable of an inode into the backing directory.
+    /// Writes an inode's durable state to the backing directory, recursively.
     fn show(&self, path: &Path, inode: u64) -> nix::Result<()> {
         let mut waiting = vec![(path.to_path_buf(), inode)];
         while let Some((path, inode)) = waiting.pop() {
@@ -138,8 +138,7 @@ impl Tree {
         Some(names.into_iter().rev().collect())
     }
 
-    /// Only what is durable is left, and nothing is open. Returns how many names are lost: that
-    /// were not durable, or were removed and are back.
+    /// Reverts to the durable state and closes all files. Returns the number of names that vanished or reappeared.
     pub(crate) fn forget(&mut self) -> nix::Result<u64> {
         let mut lost = 0;
         self.moves.clear();
@@ -182,7 +181,7 @@ impl Tree {
         Ok(lost)
     }
 
-    /// The files with a durable name, by it.
+    /// The inodes of all durably named files, by path.
     pub(crate) fn durable_files(&self) -> BTreeMap<PathBuf, u64> {
         let mut files = BTreeMap::new();
         let mut waiting = vec![(PathBuf::new(), ROOT)];

@@ -11,9 +11,8 @@ use crate::content::Content;
 use crate::tree::errno;
 
 impl Volume {
-    /// Flips a bit of a durable byte that programs see, in a file chosen by the seed; not of a zero
-    /// if there is anything else, since files are often filled up with those. Returns nothing if
-    /// there is no such byte.
+    /// Flips a bit of a durable, visible byte chosen by the seed. Non-zero bytes are preferred, because files are often
+    /// padded with zeros. Returns `None` if there is no such byte.
     pub(crate) fn flip(&mut self, seed: Seed) -> nix::Result<Option<Flip>> {
         let files: Vec<(PathBuf, u64)> = self
             .tree
@@ -42,7 +41,7 @@ impl Volume {
         Ok(None)
     }
 
-    /// Flips a bit back, unless the byte has been overwritten or has gone since. Whether it has not.
+    /// Restores a flipped bit. Returns `false` if its byte has since been overwritten or removed.
     pub(crate) fn mend(&mut self, flip: &Flip) -> nix::Result<bool> {
         let Some(at) = self.flips.iter().position(|other| other == flip) else { return Ok(false) };
         self.flips.swap_remove(at);
@@ -55,14 +54,13 @@ impl Volume {
         Ok(there)
     }
 
-    /// Whether a flipped bit is neither mended nor overwritten.
+    /// Whether a flipped bit has been neither restored nor overwritten.
     pub(crate) fn is_damaged(&self) -> bool {
         !self.flips.is_empty()
     }
 }
 
-/// The first byte at or behind a place, round the end, that is durable and visible, and not zero
-/// if there is one.
+/// Finds the first durable, visible byte from `start`, wrapping around and preferring a non-zero one.
 fn find(content: &Content, object: &fs::File, place: u64) -> io::Result<Option<(u64, u8)>> {
     let length = content.durable_size();
     let mut zero = None;

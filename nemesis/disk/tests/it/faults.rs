@@ -1,4 +1,4 @@
-//! What each condition does to programs, and what the counters say of it.
+//! The effect of each fault on programs and on the counters.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Write};
@@ -14,7 +14,7 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
 use crate::{Mounted, sync};
 
-/// With a directory, makes the program mount a disk over it and wait.
+/// The flag that makes this program mount a disk over a directory and wait.
 pub(crate) const SERVE: &str = "--serve";
 
 fn failed<T: std::fmt::Debug>(result: io::Result<T>, wanted: i32) {
@@ -45,7 +45,7 @@ pub(crate) fn a_torn_write_survives_in_whole_sectors() {
         for sector in left[..3700].chunks(512).skip(2) {
             assert!(sector.iter().all(|byte| *byte == sector[0]), "a sector is whole");
         }
-        // A write within one sector is whole or not there.
+        // A write within one sector is atomic.
         writable(&path).write_all_at(&[4; 10], 600).unwrap();
         mounted.disk.power_loss(Some(Seed(seed))).unwrap();
         let kept = fs::read(&path).unwrap()[600..610].iter().filter(|byte| **byte == 4).count();
@@ -80,19 +80,19 @@ pub(crate) fn syncs_fail_and_are_not_tried_again() {
     failed(file.sync_data(), libc::EIO);
     failed(File::open(&mounted.root).unwrap().sync_all(), libc::EIO);
     mounted.disk.set(|conditions| *conditions = Conditions::default());
-    // Linux says yes now, and nothing has become durable.
+    // As on Linux, the next sync succeeds without making the data durable.
     file.sync_data().unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"after!");
     mounted.disk.power_loss(None).unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"before");
-    // What is written again is synced again.
+    // Rewritten data is synced normally.
     let file = writable(&path);
     file.write_all_at(b"after!", 0).unwrap();
     file.sync_data().unwrap();
     mounted.disk.power_loss(None).unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"after!");
     assert_eq!(mounted.disk.counters().syncs_failed, 2);
-    // What no sync ever made durable is there at the end all the same.
+    // A clean unmount writes back even data whose sync failed.
     let file = writable(&path);
     file.write_all_at(b"at end", 0).unwrap();
     mounted.disk.set(|conditions| conditions.syncs = Syncs::Fail);
@@ -114,7 +114,7 @@ pub(crate) fn the_harness_s_own_files_leave_no_trace() {
     assert_eq!(mounted.disk.durable(Path::new("nothing")).unwrap(), None);
     let listed: Vec<_> = fs::read_dir(&mounted.root).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(listed, ["file"]);
-    // The latest write was the probe's, and yet it is the node's that is torn.
+    // The node's write is torn, although the probe's was later.
     let loss = mounted.disk.power_loss(Some(Seed(1))).unwrap();
     assert_eq!(loss.bytes + loss.torn, 2000);
     assert!(loss.torn > 0);
@@ -189,7 +189,7 @@ pub(crate) fn a_slow_disk_delays_each_call_and_not_the_others() {
     file.read_at(&mut [0; 6], 0).unwrap();
     assert!(started.elapsed() >= 3 * SLOW, "{:?}", started.elapsed());
     assert_eq!(mounted.disk.counters().slowed, 3);
-    // Calls wait beside each other, and what is not of a file's content doesn't wait at all.
+    // Delays overlap, and metadata calls are not delayed.
     let gate = std::sync::Barrier::new(9);
     let took: Vec<(Duration, Duration)> = std::thread::scope(|scope| {
         let reader = || {
@@ -251,7 +251,7 @@ pub(crate) fn one_bit_of_real_data_flips_even_under_a_mapping() {
         assert_eq!((flip.before ^ flip.after).count_ones(), 1);
         data[flip.offset as usize] = flip.after;
         assert_eq!(fs::read(&path).unwrap(), data);
-        assert_eq!(mapped, data, "what the kernel had kept is flipped as well");
+        assert_eq!(mapped, data, "the page cache must show the flip");
         // SAFETY: mapped above, and not used after this.
         #[expect(unsafe_code, reason = "mappings are raw memory")]
         unsafe {
@@ -262,7 +262,7 @@ pub(crate) fn one_bit_of_real_data_flips_even_under_a_mapping() {
         assert_eq!(fs::read(&path).unwrap(), data, "it is durable");
         assert_eq!(mounted.disk.counters().bits_flipped, 1);
         assert!(mounted.disk.is_damaged());
-        // It is mended, unless somebody has written there meanwhile.
+        // The bit is restored unless it has been overwritten.
         let overwritten = seed % 2 == 0;
         if overwritten {
             let file = writable(&path);
@@ -294,10 +294,10 @@ pub(crate) fn a_killed_server_leaves_only_what_is_durable() {
     server.wait().unwrap();
     assert_eq!(fs::read(root.join("synced")).unwrap(), b"synced");
     assert!(!root.join("unsynced").exists());
-    let error = open.read_at(&mut [0], 0).expect_err("nobody serves it");
+    let error = open.read_at(&mut [0], 0).expect_err("the server is dead");
     assert_eq!(error.kind(), ErrorKind::NotConnected, "{error}");
     drop(open);
-    // The next one starts with what was durable, and clears what the killed one left beside it.
+    // The next mount starts from the durable state, and removes the killed server's object store.
     let disk = Disk::mount(&root).unwrap();
     assert_eq!(fs::read(root.join("synced")).unwrap(), b"synced");
     disk.unmount().unwrap();
@@ -306,7 +306,7 @@ pub(crate) fn a_killed_server_leaves_only_what_is_durable() {
 
 /// The server of the test above: mounts a disk in a namespace of its own, and waits to be killed.
 pub(crate) fn serve(root: &Path) -> ExitCode {
-    // The user namespace is that of the test, which could not look into another one's mounts.
+    // Stay in the test's user namespace, or the test could not access this mount.
     unshare(CloneFlags::CLONE_NEWNS).unwrap();
     let disk = Disk::mount(root).unwrap();
     fs::write(root.join("synced"), "synced").unwrap();

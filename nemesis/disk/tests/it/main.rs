@@ -1,8 +1,7 @@
-//! The disk where it works: mounted, and used by system calls.
+//! Tests a mounted disk through real system calls.
 //!
-//! Mounting takes namespaces that only a process with one thread can enter, so this has a main of
-//! its own in place of libtest's. It needs user namespaces and /dev/fuse; without them it says so
-//! and passes, unless `CI` is set, where it fails.
+//! This uses a custom test harness, because only a single-threaded process can enter the required namespaces. Without
+//! user namespaces and /dev/fuse the tests are skipped, or fail if `CI` is set.
 
 mod differential;
 mod faults;
@@ -20,8 +19,8 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 const TESTS: &[(&str, fn())] = &[
-    ("calls_and_power_losses_do_as_the_naive_model", posix::calls_and_power_losses_do_as_the_naive_model),
-    ("what_was_there_is_durable_and_what_is_left_is_plain", posix::what_was_there_is_durable_and_what_is_left_is_plain),
+    ("calls_and_power_losses_match_the_model", posix::calls_and_power_losses_do_as_the_naive_model),
+    ("mounting_and_unmounting_preserve_files", posix::what_was_there_is_durable_and_what_is_left_is_plain),
     (
         "files_are_locked_mapped_and_used_after_their_removal",
         posix::files_are_locked_mapped_and_used_after_their_removal,
@@ -36,11 +35,11 @@ const TESTS: &[(&str, fn())] = &[
     ("the_page_cache_hides_no_fault", syncs::the_page_cache_hides_no_fault),
     ("many_unsynced_bytes_are_written_back", posix::many_unsynced_bytes_are_written_back),
     ("a_torn_write_survives_in_whole_sectors", faults::a_torn_write_survives_in_whole_sectors),
-    ("power_losses_say_what_they_took", faults::power_losses_say_what_they_took),
+    ("power_losses_report_their_totals", faults::power_losses_say_what_they_took),
     ("syncs_fail_and_are_not_tried_again", faults::syncs_fail_and_are_not_tried_again),
     ("syncs_lie", faults::syncs_lie),
     ("the_harness_s_own_files_leave_no_trace", faults::the_harness_s_own_files_leave_no_trace),
-    ("a_full_disk_takes_no_more", faults::a_full_disk_takes_no_more),
+    ("a_full_disk_rejects_growth", faults::a_full_disk_takes_no_more),
     ("a_read_only_disk_changes_nothing", faults::a_read_only_disk_changes_nothing),
     ("a_slow_disk_delays_each_call_and_not_the_others", faults::a_slow_disk_delays_each_call_and_not_the_others),
     ("reads_fail_and_nothing_hides_it", faults::reads_fail_and_nothing_hides_it),
@@ -75,7 +74,7 @@ fn enter_namespaces() -> Result<(), String> {
         .map_err(|error| format!("can't make mounts private: {error}"))
 }
 
-/// A disk with the POSIX model over an empty directory, and a way round it to what is durable.
+/// An empty disk with the POSIX model, and direct access to its backing directory.
 struct Mounted {
     disk: Disk,
     root: PathBuf,
@@ -101,7 +100,7 @@ impl Mounted {
         self.root.join(name)
     }
 
-    /// Makes a file that is durable, name and all.
+    /// Creates a file whose data and name are durable.
     fn durable(&self, name: &str, data: &[u8]) -> PathBuf {
         let path = self.path(name);
         fs::write(&path, data).unwrap();

@@ -1,8 +1,8 @@
-//! The naive twin of a disk: every file is whole in memory several times.
+//! A naive reference model of a disk, which keeps several full copies of each file in memory.
 
 use std::collections::BTreeMap;
 
-/// Where a name leads.
+/// The target of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Node {
     File(usize),
@@ -11,11 +11,11 @@ pub(crate) enum Node {
 
 #[derive(Clone, Debug, Default)]
 struct File {
-    /// What programs see.
+    /// The content that programs see.
     seen: Vec<u8>,
-    /// What a sync would make durable.
+    /// The content that a sync would make durable.
     next: Vec<u8>,
-    /// What would be there without the writes since the last sync.
+    /// The content without the writes since the last sync.
     under: Vec<u8>,
     durable: Vec<u8>,
 }
@@ -33,7 +33,7 @@ pub(crate) struct Model {
     journaled: bool,
 }
 
-/// What is at every path: nothing is a directory.
+/// The content at each path, or `None` for a directory.
 pub(crate) type Image = BTreeMap<String, Option<Vec<u8>>>;
 
 impl Model {
@@ -50,7 +50,7 @@ impl Model {
         Some(at)
     }
 
-    /// The directory a path is in, and its last name.
+    /// The parent directory and final component of a path.
     fn place<'a>(&self, path: &'a str) -> Option<(usize, &'a str)> {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         match self.node(parent)? {
@@ -202,7 +202,7 @@ impl Model {
         self.moves.clear();
     }
 
-    /// What programs see, or what is durable.
+    /// The visible or the durable state.
     pub(crate) fn image(&self, durable: bool) -> Image {
         let mut image = Image::new();
         let mut waiting = vec![(String::new(), 0)];

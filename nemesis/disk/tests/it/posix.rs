@@ -1,4 +1,4 @@
-//! What programs may rely on when nothing is wrong, and what power losses leave.
+//! The guarantees of a healthy disk, and the state after power losses.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -29,7 +29,7 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    // Few paths, so that steps meet.
+    // Use few paths, so that steps collide.
     let path =
         || prop::collection::vec(prop::sample::select(vec!["a", "b", "c"]), 1..4).prop_map(|names| names.join("/"));
     let syncs = prop::sample::select(vec![Syncs::Work, Syncs::Work, Syncs::Fail, Syncs::Lie]);
@@ -48,7 +48,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Does a step by system calls. Whether it worked.
+/// Applies a step with system calls. Returns whether it succeeded.
 fn by_calls(root: &Path, disk: &Disk, step: &Step) -> bool {
     let open = |path: &str| OpenOptions::new().write(true).open(root.join(path));
     match step {
@@ -74,7 +74,7 @@ fn by_calls(root: &Path, disk: &Disk, step: &Step) -> bool {
     }
 }
 
-/// Does a step naively. Whether it worked.
+/// Applies a step to the model. Returns whether it succeeded.
 fn by_model(model: &mut Model, syncs: &mut Syncs, step: &Step) -> bool {
     let done = match step {
         Step::Create(path) => model.create(path),
@@ -105,7 +105,7 @@ fn by_model(model: &mut Model, syncs: &mut Syncs, step: &Step) -> bool {
     done.is_some()
 }
 
-/// What is in a directory.
+/// The recursive contents of a directory.
 fn image(root: &Path) -> Image {
     let mut image = Image::new();
     let mut waiting = vec![(String::new(), root.join("."))];
@@ -218,7 +218,7 @@ pub(crate) fn what_was_there_is_durable_and_what_is_left_is_plain() {
     disk.power_loss(None).unwrap();
     assert_eq!(fs::read_to_string(root.join("link/old")).unwrap(), "old");
     assert!(!root.join("deep/new").exists());
-    // Without a power loss, what was not synced is there as well at the end.
+    // A clean unmount keeps unsynced data.
     fs::write(root.join("deep/new"), "newer").unwrap();
     disk.unmount().unwrap();
     assert_eq!(fs::read_to_string(root.join("deep/new")).unwrap(), "newer");
@@ -231,7 +231,7 @@ pub(crate) fn files_are_locked_mapped_and_used_after_their_removal() {
     let path = mounted.path("file");
     let mut file = OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();
     file.lock().unwrap();
-    assert!(File::open(&path).unwrap().try_lock().is_err(), "a lock is a lock");
+    assert!(File::open(&path).unwrap().try_lock().is_err(), "locks must be exclusive");
     file.write_all(b"hello, disk").unwrap();
     let length = std::num::NonZero::new(4096).unwrap();
     let (protection, flags) = (ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED);
@@ -251,7 +251,7 @@ pub(crate) fn files_are_locked_mapped_and_used_after_their_removal() {
     // Its removal was not synced, nor had its name ever been: it is gone either way.
     mounted.disk.power_loss(None).unwrap();
     assert!(!path.exists());
-    assert!(file.read_at(&mut [0], 0).is_err(), "fd {} outlived the power", file.as_raw_fd());
+    assert!(file.read_at(&mut [0], 0).is_err(), "fd {} survived the power loss", file.as_raw_fd());
     // O_DSYNC needs no sync.
     use std::os::unix::fs::OpenOptionsExt;
     let path = mounted.durable("log", b"");

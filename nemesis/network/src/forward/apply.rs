@@ -1,4 +1,4 @@
-//! What the forwarding thread does to one frame: finds its link's rule, decides, and carries it out.
+//! Applies a link's rule to one frame.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use crate::rule::{Cause, Delivery, Link, Seen, Verdict, decide};
 use crate::socket::Batch;
 
 impl Forwarder {
-    /// Does to frame `i` of the batch what its link's rule says.
+    /// Applies the link's rule to frame `i` of the batch.
     pub(super) fn pass(&mut self, from: usize, to: usize, i: usize, batch: &Batch) {
         let place = from * self.sockets.len() + to;
         if batch.is_truncated(i) {
@@ -28,7 +28,7 @@ impl Forwarder {
             self.ports[to].outbox.push(i);
             return self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
         }
-        // Ports are counted in u16 from the start.
+        // The number of ports was checked to fit in a u16 at startup.
         let link = Link { from: PortId::new(from as u16), to: PortId::new(to as u16) };
         let now = monotonic();
         let seen = Seen {
@@ -61,8 +61,8 @@ impl Forwarder {
         }
     }
 
-    /// Holds a frame until its time has come: at once, for most. All frames of a link that may hold
-    /// some go this way, so that they keep their order.
+    /// Queues a frame for delivery, often with no delay. On a link that may delay frames, all frames take this path so
+    /// that they stay in order.
     fn deliver(&mut self, from: usize, to: usize, now: u64, frame: &[u8], delivery: Delivery) {
         let place = from * self.sockets.len() + to;
         let shared = self.shared.clone();
@@ -146,8 +146,8 @@ impl Forwarder {
         }
     }
 
-    /// Whether a held frame's link has been cut meanwhile: a cut is a cut for what was already on
-    /// its way, too.
+    /// Whether a delayed frame must be dropped because its link has since been cut. A partition also affects frames in
+    /// flight.
     pub(super) fn is_stopped(&self, place: usize, now: u64, held: &Held) -> bool {
         let in_force = &self.rules[place];
         if !in_force.harms || !in_force.rule.is_cut_at(in_force.age(now)) {

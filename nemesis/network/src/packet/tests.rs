@@ -1,11 +1,11 @@
-//! Packets made by hand, and the checksum as RFC 1071 has it, word by word.
+//! Tests with constructed packets, against a naive implementation of the RFC 1071 checksum.
 
 use super::*;
 use duress_core::seed::Seed;
 
 const SEGMENT: usize = 1448;
 
-/// A packet from 10.0.0.1:1000 to 10.0.0.2:2000 with a right checksum.
+/// A packet from 10.0.0.1:1000 to 10.0.0.2:2000 with a valid checksum.
 fn packet(protocol: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
     let header = if protocol == TCP { TCP_HEADER } else { 8 };
     let mut frame = vec![0; IP + 20 + header];
@@ -25,7 +25,7 @@ fn packet(protocol: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
         frame[IP + 24..IP + 26].copy_from_slice(&((8 + payload.len()) as u16).to_be_bytes());
     }
     frame.extend_from_slice(payload);
-    let found = layout(&frame).expect("it is a sound packet");
+    let found = layout(&frame).expect("the packet is valid");
     complete_checksum(&mut frame, &found);
     frame
 }
@@ -41,7 +41,7 @@ fn unfinished(mut frame: Vec<u8>) -> Vec<u8> {
     frame
 }
 
-/// Whether the receiver finds the checksum right: all words with the pseudo header sum to ffff.
+/// Whether the checksum is valid: all words and the pseudo header sum to 0xffff.
 fn is_sound(frame: &[u8]) -> bool {
     let end = IP + usize::from(u16::from_be_bytes([frame[IP + 2], frame[IP + 3]]));
     let mut words: Vec<u32> = Vec::new();
@@ -69,7 +69,7 @@ fn different_bits(a: &[u8], b: &[u8]) -> u32 {
     a.iter().zip(b).map(|(a, b)| (a ^ b).count_ones()).sum()
 }
 
-/// A damaged frame that is one frame still.
+/// Corrupts a frame that needs no segmentation.
 fn damage(frame: &[u8], flip: Flip) -> Vec<u8> {
     let [one] = &damaged(frame, flip).expect("there is payload")[..] else { panic!("it is one frame") };
     one.to_vec()
@@ -88,7 +88,7 @@ fn damage_is_noticed_or_not_as_asked() {
                 for before in [whole.clone(), unfinished(whole.clone())] {
                     let wrong = damage(&before, flip(seed, false));
                     assert_eq!(different_bits(&wrong[start..], &payload), 1);
-                    assert!(!is_sound(&wrong) && wrong[0] == 0, "nobody may complete it");
+                    assert!(!is_sound(&wrong) && wrong[0] == 0, "checksum offload must be cleared");
                 }
 
                 let right = damage(&whole, flip(seed, true));
@@ -132,8 +132,8 @@ fn what_is_not_understood_is_left_alone() {
         ("a header beyond its end", with(IP + 32, 0xf0)),
         ("a TCP header that is too short", with(IP + 32, 0x40)),
         ("an IP header that is too short", with(IP, 0x41)),
-        ("a stump", sound[..IP + 25].to_vec()),
-        ("a shorter stump", sound[..IP + 5].to_vec()),
+        ("a truncated frame", sound[..IP + 25].to_vec()),
+        ("a shorter truncated frame", sound[..IP + 5].to_vec()),
         ("nothing at all", Vec::new()),
     ];
     for (what, frame) in cases {
@@ -142,7 +142,7 @@ fn what_is_not_understood_is_left_alone() {
     }
 }
 
-/// Whatever is in a frame, nothing here panics.
+/// No frame content may cause a panic.
 #[test]
 fn rubbish_is_harmless() {
     for seed in 0..20_000 {
@@ -169,7 +169,7 @@ fn a_large_frame_is_many_packets_on_a_wire() {
     assert_eq!(on_wire(&frame), OnWire { packet: 40 + 1448, bytes: 10 * SEGMENT + 1 + 11 * 54 });
 }
 
-/// Put together again, the segments are what the large frame was, but for one bit.
+/// The reassembled segments differ from the original frame by exactly one bit.
 #[test]
 fn a_large_frame_is_damaged_in_segments() {
     let payload: Vec<u8> = (0..5 * SEGMENT + 3).map(|i| (i % 251) as u8).collect();
@@ -182,7 +182,7 @@ fn a_large_frame_is_damaged_in_segments() {
         assert_eq!(segments.iter().filter(|segment| !is_sound(segment)).count(), 1);
         let mut together = Vec::new();
         for (number, segment) in segments.iter().enumerate() {
-            assert_eq!(fold(u64::from(sum(&segment[IP..IP + 20]))), 0xffff, "the IP header is sound");
+            assert_eq!(fold(u64::from(sum(&segment[IP..IP + 20]))), 0xffff, "the IP header is valid");
             assert_eq!(word(segment, IP + 4), number as u16);
             assert_eq!(double_word(segment, IP + 24), 1000 + together.len() as u32);
             let expected = ACK | if number == 5 { FIN | PSH } else { 0 } | if number == 0 { CWR } else { 0 };
@@ -212,8 +212,8 @@ fn resets_say_what_both_ends_expect() {
     assert_eq!(read(&found.to_receiver.unwrap()), (2, 1, (1000, 2000), (1000, 2000)));
 
     let first = resets(&packet(TCP, SYN, b"")).expect("the first segment of a connection");
-    assert_eq!(read(&first.to_sender).3, (0, 1001), "it acknowledges what was sent, as it must");
-    assert_eq!(first.to_receiver, None, "who has heard nothing yet is told nothing");
+    assert_eq!(read(&first.to_sender).3, (0, 1001), "the reset must acknowledge the SYN");
+    assert_eq!(first.to_receiver, None, "the receiver has no connection to reset");
 
     let reset = packet(TCP, RST, b"");
     assert_eq!(resets(&reset), None, "resets are not answered");

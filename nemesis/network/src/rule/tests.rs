@@ -1,4 +1,4 @@
-//! Decisions, frame by frame, without frames.
+//! Tests of the per-frame decisions, without real frames.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn delivery(rule: &Rule, number: u64) -> Delivery {
     }
 }
 
-/// A rule with every harm that leaves some frames alive.
+/// A rule that combines the probabilistic faults.
 fn rough() -> Rule {
     Rule {
         delay: MILLIS(5),
@@ -63,7 +63,7 @@ fn equal_frames_meet_an_equal_fate() {
     assert_eq!(fates(7), fates(7));
     assert_ne!(fates(7), fates(8));
     let one_by_one = |link: Link, n| decide(&rough(), Seed(7), link, &Seen::small(n));
-    assert_eq!(fates(7)[999], one_by_one(links[1], 499), "whatever happened before");
+    assert_eq!(fates(7)[999], one_by_one(links[1], 499), "earlier frames must not matter");
 }
 
 #[test]
@@ -76,8 +76,7 @@ fn one_harm_more_leaves_the_others_as_they_were() {
     assert!(lost(&lossy).iter().all(|n| lost(&more).contains(n)), "more loss loses the same frames, and others");
 }
 
-/// Within 4.5 deviations of what chance gives, which happens by accident once in 150,000 times; the
-/// seed is fixed anyway.
+/// The tolerance is 4.5 standard deviations, which chance exceeds once in 150,000 trials. The seed is fixed anyway.
 #[test]
 fn shares_are_what_was_asked_for_over_100_000_frames() {
     const FRAMES: u64 = 100_000;
@@ -103,7 +102,7 @@ fn shares_are_what_was_asked_for_over_100_000_frames() {
         ];
         for (harm, counted) in counts.into_iter().enumerate() {
             let off = (counted as f64 - mean).abs();
-            assert!(off <= 4.5 * deviation, "harm {harm}: {counted} of {FRAMES} at {share} ppm");
+            assert!(off <= 4.5 * deviation, "fault {harm}: {counted} of {FRAMES} at {share} ppm");
         }
     }
 }

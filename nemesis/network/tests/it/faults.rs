@@ -1,4 +1,4 @@
-//! Every harm on real links, and the capture of it.
+//! Tests every fault on real links, and the packet capture.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
@@ -14,7 +14,7 @@ use crate::network::{Host, PATIENCE, fabric, hosts, prober};
 use crate::{ports, transfer, wait_for};
 
 pub(crate) const TESTS: &[(&str, fn())] = &[
-    ("each_frame_meets_the_fate_decided_for_it", each_frame_meets_the_fate_decided_for_it),
+    ("frames_follow_the_seeded_decisions", each_frame_meets_the_fate_decided_for_it),
     ("frames_arrive_twice", frames_arrive_twice),
     ("frames_are_overtaken", frames_are_overtaken),
     ("damage_is_noticed_by_the_kernel_or_not", damage_is_noticed_by_the_kernel_or_not),
@@ -32,7 +32,7 @@ pub(crate) const TSHARK_TEST: (&str, fn()) = ("a_capture_is_read_by_tshark", a_c
 
 const SHOTS: Shots = Shots { count: 400, size: 100, every: Duration::ZERO, wait: Duration::from_millis(200) };
 
-/// Two hosts, a volley from the first to the second under a rule, and what the counters say.
+/// Sends a probe burst between two new hosts under `rule`. Returns the result and the link's counters.
 fn volley(name: &str, rule: Rule, shots: &Shots) -> (Volley, duress_network::Counters) {
     let hosts = hosts(name, 2);
     let fabric = fabric(&hosts, &Options::default());
@@ -43,7 +43,7 @@ fn volley(name: &str, rule: Rule, shots: &Shots) -> (Volley, duress_network::Cou
     (found, settled(|| links.counters(port[0], port[1])))
 }
 
-/// Frames are counted after they were passed on, some at a time.
+/// Waits until the counters stop changing. They are updated in batches, after delivery.
 fn settled(count: impl Fn() -> Counters) -> Counters {
     let mut last = count();
     loop {
@@ -55,15 +55,14 @@ fn settled(count: impl Fn() -> Counters) -> Counters {
     }
 }
 
-/// The numbers of the frames with a fate, of so many on the first link of the fabrics here.
+/// The numbers of those of the first `frames` frames on link 0 → 1 whose action satisfies `wanted`.
 fn fated(rule: &Rule, frames: u32, wanted: impl Fn(Verdict) -> bool) -> Vec<u32> {
     let link = Link { from: PortId::new(0), to: PortId::new(1) };
     let fate = |number: u32| decide(rule, Seed(1), link, &Seen::small(u64::from(number)));
     (0..frames).filter(|number| wanted(fate(*number))).collect()
 }
 
-/// The same seed and the same frames in, the same decisions out: what arrives is known beforehand,
-/// frame by frame, over 20,000 of them.
+/// The seed predicts the outcome of each of 20,000 frames.
 fn each_frame_meets_the_fate_decided_for_it() {
     let rule = Rule { loss: 30_000, duplicate: 20_000, corrupt: 10_000, ..Rule::OPEN };
     let (found, counters) = volley("fate", rule, &Shots { count: 20_000, ..SHOTS });
@@ -87,7 +86,7 @@ fn each_frame_meets_the_fate_decided_for_it() {
 fn frames_arrive_twice() {
     let (found, counters) = volley("twice", Rule { duplicate: ALL, ..Rule::OPEN }, &SHOTS);
     assert_eq!((found.arrived(), counters.duplicated, counters.frames), (400, 400, 800));
-    // Copies of the last need not be waited for.
+    // The burst may end before the last duplicates arrive.
     assert!(found.copies >= 300, "{found:?}");
 }
 
@@ -98,7 +97,7 @@ fn frames_are_overtaken() {
     assert_eq!(found.arrived(), 400, "none is lost");
     let expected = fated(&rule, 400, |v| matches!(v, Verdict::Deliver(d) if d.reordered)).len() as u64;
     assert_eq!(counters.reordered, expected);
-    // The last may have nobody after them.
+    // The last frames may have no successor to overtake them.
     assert!(found.overtaken > 0 && u64::from(found.overtaken) <= expected, "{} of {expected}", found.overtaken);
 }
 
@@ -111,8 +110,7 @@ fn damage_is_noticed_by_the_kernel_or_not() {
     assert!(found.damaged > 50, "{found:?}");
 }
 
-/// TCP hands over all bytes that were sent, some of them wrong: large frames, whose checksums the
-/// kernel completes, and acknowledgements pass with the damage.
+/// TCP delivers all bytes, some of them corrupt, even with checksum and segmentation offload.
 fn large_frames_can_be_damaged_unnoticed() {
     const TOTAL: usize = 4 << 20;
     let hosts = hosts("damage", 2);
@@ -127,12 +125,12 @@ fn large_frames_can_be_damaged_unnoticed() {
             far.read_exact(&mut received).expect("all bytes arrive");
             received.iter().map(|byte| byte.count_ones()).sum::<u32>()
         });
-        near.write_all(&vec![0; TOTAL]).expect("someone reads");
+        near.write_all(&vec![0; TOTAL]).expect("the server reads");
         receiver.join().expect("all bytes have arrived")
     });
     let corrupted = links.counters(port[0], port[1]).corrupted;
     println!("    {wrong} bits of {TOTAL} bytes are wrong, in {corrupted} frames");
-    // What was sent twice may have been damaged twice, and be thrown away.
+    // A corrupted retransmission may be discarded as a duplicate.
     assert!(wrong > 5 && u64::from(wrong) <= corrupted, "{wrong} wrong bits in {corrupted} frames");
 }
 
@@ -170,8 +168,8 @@ fn large_packets_vanish() {
 /// A connection from the first host to the second.
 fn connect(hosts: &[Host], port: u16) -> (TcpStream, TcpStream) {
     let listener = hosts[1].listen(port);
-    let near = hosts[0].on(|| TcpStream::connect((hosts[1].address, port))).expect("someone listens");
-    let (far, _) = listener.accept().expect("someone has connected");
+    let near = hosts[0].on(|| TcpStream::connect((hosts[1].address, port))).expect("the server listens");
+    let (far, _) = listener.accept().expect("the client has connected");
     for stream in [&near, &far] {
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout above zero is fine");
         stream.set_nodelay(true).expect("it can be set");
@@ -191,12 +189,12 @@ fn both_ends_of_a_connection_are_reset() {
     let links = fabric.links();
     let port = ports(&links);
     let mut buffer = [0; 16];
-    // Idle, in conversation, and in the middle of a stream.
+    // Reset an idle connection, one after a short message, and one in mid-stream.
     for (number, (before, data)) in [(0, &b"x"[..]), (5, b"hello"), (300_000, &[7; 5000])].into_iter().enumerate() {
         let (mut near, mut far) = connect(&hosts, 7000 + number as u16);
         for _ in 0..before / 1000 + usize::from(before > 0) {
-            near.write_all(&vec![1; before.min(1000)]).expect("the link is whole");
-            far.read_exact(&mut vec![0; before.min(1000)]).expect("the link is whole");
+            near.write_all(&vec![1; before.min(1000)]).expect("the link is open");
+            far.read_exact(&mut vec![0; before.min(1000)]).expect("the link is open");
         }
         reset_both_ways(&links, &port);
         near.write_all(data).expect("there is room to send");
@@ -292,7 +290,7 @@ fn a_capture_is_read_by_tshark() {
     for field in fields {
         reader.args(["-e", field]);
     }
-    let output = reader.output().expect("it was there just now");
+    let output = reader.output().expect("tshark is installed");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).expect("it writes UTF-8");
     let lines = |wanted: &str| text.lines().filter(|line| *line == wanted).count();

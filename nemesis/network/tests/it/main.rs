@@ -1,8 +1,7 @@
-//! The fabric between real network namespaces.
+//! Tests the fabric between real network namespaces.
 //!
-//! A namespace can only be entered by a process with one thread, so this has a main of its own in
-//! place of libtest's. It needs user namespaces and ip(8); without them it says so and passes,
-//! unless `CI` is set, where it fails.
+//! This uses a custom test harness, because only a single-threaded process can enter a user namespace. Without user
+//! namespaces and ip(8) the tests are skipped, or fail if `CI` is set.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -54,7 +53,7 @@ fn ports(links: &Links) -> Vec<PortId> {
     links.ports().iter().map(|name| links.port(name).expect("a port has its own name")).collect()
 }
 
-/// Looks at a link's counters until they are as wanted.
+/// Polls a link's counters until they satisfy `wanted`.
 fn wait_for(links: &Links, from: PortId, to: PortId, wanted: impl Fn(Counters) -> bool) -> Counters {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -154,7 +153,7 @@ fn a_delay_holds_frames_back_one_way() {
         late[PROBES / 2],
         late[PROBES * 99 / 100]
     );
-    // Loose: others may have the processor. The benchmark has the strict figures.
+    // The bound is loose because the machine may be busy. The benchmark measures this precisely.
     assert!(late[PROBES / 2] < DELAY, "the median is late by {:?}", late[PROBES / 2]);
     assert!(prober.probe(&[(1, 0)], PATIENCE).reached(1, 0));
     assert!(links.counters(port[0], port[1]).delayed >= PROBES as u64);
@@ -239,18 +238,18 @@ fn broadcasts_reach_all_but_cut_links() {
     }
     let counters = wait_for(&links, port[0], port[2], |counters| counters.dropped == 1);
     assert_eq!(counters.frames, 0);
-    // Had it passed, it would be there before this one.
+    // If the broadcast had passed, it would arrive before this datagram.
     assert!(echoes(&sockets[1], &sockets[2], hosts[2].address));
 }
 
-/// Sends `total` bytes over TCP and says how many arrived as they should.
+/// Sends `total` bytes over TCP, and returns how many arrived intact.
 fn transfer(from: &Host, to: &Host, port: u16, total: usize) -> usize {
     // Not a divisor of any buffer's size, so that a lost or doubled piece shows.
     let pattern: Vec<u8> = (0..251u8).cycle().take(251 * 256).collect();
     let listener = to.listen(port);
     std::thread::scope(|scope| {
         let receiver = scope.spawn(|| {
-            let (mut stream, _) = listener.accept().expect("someone connects");
+            let (mut stream, _) = listener.accept().expect("the client connects");
             stream.set_read_timeout(Some(PATIENCE)).expect("a timeout above zero is fine");
             let mut buffer = vec![0; 1 << 18];
             let mut received = 0;
@@ -265,11 +264,11 @@ fn transfer(from: &Host, to: &Host, port: u16, total: usize) -> usize {
                 }
             }
         });
-        let mut stream = from.on(|| TcpStream::connect((to.address, port))).expect("someone listens");
+        let mut stream = from.on(|| TcpStream::connect((to.address, port))).expect("the server listens");
         let mut left = total;
         while left > 0 {
             let piece = left.min(pattern.len());
-            stream.write_all(&pattern[..piece]).expect("someone reads");
+            stream.write_all(&pattern[..piece]).expect("the server reads");
             left -= piece;
         }
         drop(stream);
@@ -294,9 +293,9 @@ fn bulk_tcp_arrives_whole_in_large_frames() {
     println!("    {} frames of {mean} bytes in the mean, acknowledgements among them", counters.frames);
     // Frames of one segment each would be of at most 1514 bytes.
     assert!(mean > 1514, "large frames don't pass whole: {counters:?}");
-    assert_eq!(links.counters(port[0], port[2]), Counters::default(), "nobody else sees it");
+    assert_eq!(links.counters(port[0], port[2]), Counters::default(), "the third host must see no traffic");
 
-    // What is delayed keeps its offload header, too.
+    // Delayed frames also keep their offload header.
     links.set(port[0], port[2], Rule::delayed(Duration::from_millis(1)));
     assert_eq!(transfer(&hosts[0], &hosts[2], 6002, TOTAL / 8), TOTAL / 8);
 }
@@ -308,7 +307,7 @@ fn a_vanished_host_leaves_the_others_alone() {
     let gone = hosts.pop().expect("there are three");
     let (name, address) = (gone.interface.clone(), gone.address);
     drop(gone);
-    // The kernel takes its time to tear a namespace down.
+    // The kernel tears namespaces down asynchronously.
     let until = Instant::now() + PATIENCE;
     while nix::net::if_::if_nametoindex(name.as_str()).is_ok() {
         assert!(Instant::now() < until, "the interface of a host that is gone is still there");
@@ -323,8 +322,8 @@ fn a_vanished_host_leaves_the_others_alone() {
     assert!(fabric.is_running());
 }
 
-/// The forwarding threads of this process, by their place in /proc. A thread that was joined stays listed for
-/// a moment, while the kernel takes it apart; it is marked so before the join returns, and doesn't count.
+/// The /proc directories of this process's forwarding threads. A joined thread stays listed briefly, but is already
+/// marked as exiting and is excluded.
 fn forwarding_threads() -> Vec<std::path::PathBuf> {
     const PF_EXITING: u32 = 4;
     // The flags are the seventh field after the name: proc_pid_stat(5).
@@ -354,13 +353,13 @@ fn an_idle_fabric_sleeps() {
         let on_cpu = fs::read_to_string(threads[0].join("schedstat")).expect("the kernel keeps statistics");
         (line.to_owned(), on_cpu.split(' ').next().map(str::to_owned))
     };
-    // It comes to rest: a whole wait of the prober, on a link with nothing to say, changes nothing.
+    // The thread must eventually stay asleep for a whole 50 ms.
     let until = Instant::now() + PATIENCE;
     let mut before = switches();
     loop {
         let (sender, mut buffer) = (hosts[0].udp(5001), [0; 1]);
         sender.set_read_timeout(Some(Duration::from_millis(50))).expect("a timeout above zero is fine");
-        assert!(sender.recv(&mut buffer).is_err(), "nobody sends");
+        assert!(sender.recv(&mut buffer).is_err(), "the link is idle");
         let after = switches();
         if after == before {
             break;
@@ -380,7 +379,7 @@ fn stopping_ends_the_thread() {
     running.stop();
     assert_eq!(forwarding_threads(), Vec::<std::path::PathBuf>::new());
     assert_eq!(prober.matrix(PROBE_WAIT).compare(&|_, _| true), []);
-    // The handle outlives it, and the ports are free for another.
+    // The handle outlives the fabric, and the ports can be reused.
     links.heal_all();
     let again = fabric(&hosts, &Options::default());
     assert_eq!(prober.matrix(PATIENCE).compare(&|_, _| false), []);

@@ -1,5 +1,4 @@
-//! Hosts in network namespaces of their own, joined to whatever the test makes of the switch's
-//! namespace. For the tests and the benchmark of the fabric; the harness has its own, better one.
+//! Minimal hosts in network namespaces, for the fabric's tests and benchmark. Real runs use `duress-local`.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -12,11 +11,10 @@ use duress_core::seed::Seed;
 use duress_network::{Fabric, Options, PROBE_PORT, PortSpec, Prober};
 use nix::sched::{CloneFlags, setns, unshare};
 
-/// Longer than anything here takes on a busy machine.
+/// A timeout that is generous even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Puts the process, which must have one thread, into a user and a network namespace of its own,
-/// in which it may do all this needs.
+/// Moves the process, which must be single-threaded, into new user and network namespaces.
 pub(crate) fn enter_namespaces() -> Result<(), String> {
     let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
     unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)
@@ -129,8 +127,8 @@ fn new_namespace() -> File {
     std::thread::spawn(make).join().expect("the thread has not panicked")
 }
 
-/// Interfaces made from now on in the calling thread's namespace don't speak by themselves. Fails
-/// where there is no IPv6, which is as good.
+/// Disables IPv6 for new interfaces in the calling thread's namespace, so that they send nothing themselves. A failure
+/// means that there is no IPv6 anyway.
 fn silence_ipv6() {
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
 }

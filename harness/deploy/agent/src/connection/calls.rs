@@ -40,7 +40,7 @@ pub(crate) fn base_timeout(in_vm: bool) -> Result<Duration, String> {
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(crate) body: Vec<u8>,
-    /// What the agent is asked to do, for error messages.
+    /// A description of the call, for error messages.
     action: &'static str,
     timeout: Duration,
 }

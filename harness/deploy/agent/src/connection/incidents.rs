@@ -1,29 +1,29 @@
-//! What happens to a host that nobody has asked for, and who reads the verdict should know.
+//! Unplanned events on a host that are reported with the verdict.
 
 use std::time::Duration;
 
-/// A real clock that gains or loses no more nanoseconds than this is not worth a word.
+/// Clock drift of up to this many nanoseconds is not reported.
 const NOTICED: i64 = 20_000_000;
 
 /// How far a host's wall clock is ahead of this machine's, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Ahead {
     pub(crate) by: i64,
-    /// By how much that may be wrong.
+    /// The measurement's error bound, in nanoseconds.
     pub(crate) within: i64,
 }
 
-/// Those of one host.
+/// The incidents of one host.
 #[derive(Debug, Default)]
 pub(crate) struct Mishaps {
-    /// The most that its real clock has certainly gained, or lost, in nanoseconds.
+    /// The largest confirmed drift of the host's real clock, in nanoseconds. Negative if it lost time.
     gained: i64,
-    /// For how long the connection to it was gone, in all.
+    /// The total time for which the host was disconnected.
     pub(crate) gone: Duration,
 }
 
 impl Mishaps {
-    /// Its clock was looked at again.
+    /// Records the drift between the first measurement and the current one.
     pub(crate) fn compare(&mut self, first: Ahead, now: Ahead) {
         let gained = now.by - first.by;
         if gained.abs() - first.within - now.within > NOTICED.max(self.gained.abs()) {
@@ -31,7 +31,7 @@ impl Mishaps {
         }
     }
 
-    /// In words.
+    /// Returns one message per incident.
     pub(crate) fn told(&self, host: &str) -> Vec<String> {
         let mut told = Vec::new();
         if self.gained != 0 {

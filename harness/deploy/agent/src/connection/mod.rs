@@ -1,4 +1,4 @@
-//! The controller's end of the line to one agent: calls and their answers, frames, control channels and logs.
+//! The controller's connection to one agent. It multiplexes RPCs, Ethernet frames, control channels and logs.
 
 mod calls;
 mod incidents;
@@ -36,43 +36,43 @@ use crate::protocol::stream::{ALIVE, Kind, LEASE, Reader, Writer};
 use crate::sync::lock;
 use crate::time::now;
 
-/// How long an agent may take to say its first word: a machine boots meanwhile, or an image is fetched.
+/// The handshake timeout. It covers booting a VM or pulling an image.
 const START: Duration = Duration::from_secs(180);
 
-/// How long after an attempt to find an agent again there is another.
+/// The delay between reconnection attempts.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// The line to an agent, which has one host.
+/// The RPC client for one agent, which manages one host.
 pub(crate) struct Line {
     host: String,
-    /// How the agent was had.
+    /// The request that launched the agent.
     wanted: Wanted,
-    /// Whether it is found again when the connection breaks.
+    /// Whether to reconnect when the connection breaks.
     lasting: bool,
-    /// The machine that it is on, if that can be told to stand still or lose its power.
+    /// The host's VM, if it can be suspended and powered off.
     machine: Option<Arc<Machine>>,
-    /// What is asked once more of an agent that begins anew.
+    /// The requests to replay to the new agent after a reboot.
     lasts: Mutex<Vec<Request>>,
     stream: Mutex<UnixStream>,
     writer: Writer,
-    /// How many messages were heard from it.
+    /// The number of messages received from the agent.
     heard: Arc<AtomicU64>,
-    /// None where its host is on a network that isn't ours.
+    /// The host's tunnel to the fabric. `None` if the host stays on its own network.
     wire: Option<Wire>,
     calls: Calls,
     /// The base timeout of a call.
     call_timeout: Duration,
     number: AtomicU64,
     processes: Mutex<BTreeMap<u64, Ends>>,
-    /// The run's directory, here and there.
+    /// The run directory on the controller; the next field is its counterpart on the agent's host.
     here: PathBuf,
     there: OnceLock<PathBuf>,
-    /// How far its host's wall clock was ahead of this one's at first.
+    /// The offset of the host's wall clock from the controller's at startup.
     ahead: OnceLock<Ahead>,
     mishaps: Mutex<Mishaps>,
 }
 
-/// What is read from an agent. That nothing comes for a while means nothing while its machine stands still or is off.
+/// The stream from an agent. Read timeouts are ignored while its VM is suspended or powered off.
 struct Patient {
     stream: UnixStream,
     machine: Option<Arc<Machine>>,
@@ -95,26 +95,26 @@ impl Patient {
     }
 }
 
-/// What a process's log and control channel are connected to.
+/// The local destinations of a remote process's log and control channel.
 struct Ends {
     log: File,
-    /// The folder of its log.
+    /// The directory that contains the log.
     folder: PathBuf,
     control: Option<UnixStream>,
 }
 
 impl fmt::Debug for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Line").field("host", &self.host).finish_non_exhaustive()
+        f.debug_struct("AgentConnection").field("host", &self.host).finish_non_exhaustive()
     }
 }
 
 impl Line {
-    /// Has an agent started, and a host made by it: the one with this place among all. If it is `lasting`, it is found
-    /// again when the connection breaks. A `monitored` host is a virtual machine with a QMP socket.
+    /// Launches an agent and has it create the host at `index` in `all`. A `resumable` connection is re-established
+    /// when it breaks. A `monitored` host is a virtual machine with a QMP socket.
     ///
     /// # Errors
-    /// Why there is no agent, or no host.
+    /// If the agent cannot be launched or cannot create the host.
     pub(crate) fn open(
         wanted: Wanted,
         lasting: bool,
@@ -133,12 +133,12 @@ impl Line {
         let line = Line::connect(stream, wanted, lasting, machine, wire, directory, call_timeout)?;
         let carrying = line.clone();
         let there = line.ask_for_good(&Ask::Up { place, all: all.to_vec() })?;
-        // Nobody else sets it.
+        // This is the only writer, so it cannot fail.
         let _ = line.there.set(there);
         thread::spawn(move || carrying.carry());
         line.has_its_size()?;
         let ahead = line.ahead()?;
-        // Nobody else sets it.
+        // This is the only writer, so it cannot fail.
         let _ = line.ahead.set(ahead);
         tracing::info!("the wall clock of {host} is {} ms ahead of this machine's", ahead.by / 1_000_000);
         let watched = Arc::downgrade(&line);
@@ -224,14 +224,14 @@ impl Line {
 
     /// Shuts the socket down, which also releases a thread that is blocked writing to it and holds the writer's lock.
     fn disconnect(&self) {
-        // It may be closed already.
+        // The socket may be closed already.
         let _ = lock(&self.stream).shutdown(Shutdown::Both);
     }
 
-    /// Sees that the host has no more than it was to have.
+    /// Verifies that the requested memory and CPU limits apply to the host.
     fn has_its_size(&self) -> Result<(), Error> {
         let wanted = self.wanted.size;
-        // A machine has nothing but what it was made with.
+        // A VM cannot exceed the size that it was created with.
         if wanted == Size::default() || self.machine.is_some() {
             return Ok(());
         }
@@ -252,13 +252,13 @@ impl Line {
         Ok(())
     }
 
-    /// How far the host's wall clock was ahead of this one's at first, in nanoseconds.
+    /// How far the host's wall clock was ahead of the controller's at startup, in nanoseconds.
     pub(crate) fn was_ahead(&self) -> i64 {
         self.ahead.get().map_or(0, |ahead| ahead.by)
     }
 
-    /// How far the host's wall clock is ahead of this one's: as the quickest of a few answers has it, so
-    /// within half the time which that took (as in Cristian, Probabilistic clock synchronization, 1989).
+    /// Measures the offset of the host's wall clock, using the fastest of several round trips. The error is at most
+    /// half that round-trip time (Cristian, Probabilistic clock synchronization, 1989).
     fn ahead(&self) -> Result<Ahead, Error> {
         const TRIES: usize = 5;
         let mut best = (i64::MAX, 0);
@@ -271,19 +271,19 @@ impl Line {
         Ok(Ahead { by: best.1, within: best.0 / 2 })
     }
 
-    /// Notes whether the host's real clock keeps pace with this one's, and says whether that can be told. Skewed processes
-    /// are told other times, and have nothing to do with it. Virtual machines go by the clock of this one.
+    /// Records any drift of the host's real clock, and returns whether it could be measured. Skew injected into
+    /// processes does not affect it. VMs are skipped, because they use the controller's clock.
     fn look_at_its_clock(&self) -> bool {
         let (None, Some(first)) = (&self.machine, self.ahead.get()) else { return false };
         self.ahead().map(|now| lock(&self.mishaps).compare(*first, now)).is_ok()
     }
 
-    /// What has happened to the host that nobody had asked for.
+    /// Describes the unplanned events on this host.
     pub(crate) fn mishaps(&self) -> Vec<String> {
         lock(&self.mishaps).told(&self.host)
     }
 
-    /// Whose clocks are skewed there.
+    /// Whether clock faults on this host affect processes or the whole machine.
     pub(crate) fn clocks(&self) -> Whose {
         self.wanted.clocks
     }
@@ -296,11 +296,11 @@ impl Line {
         self.writer.send(Kind::Alive, self.heard.load(Ordering::SeqCst), &[]).is_ok() || self.is_off()
     }
 
-    /// Carries frames to the agent. Probes stay here: they are for the host's stand-in.
+    /// Forwards frames to the agent, except probes, which are addressed to the host's local proxy.
     fn carry(&self) {
         let Some(wire) = &self.wire else { return };
         let ended = wire.carry(|frames| {
-            // Nobody takes what is sent to a machine that stands still.
+            // A suspended VM does not read, so drop its frames.
             let listens = self.machine.as_ref().is_none_or(|machine| machine.is_at_hand());
             let concerns = |frame: &&[u8]| listens && receiver(frame).is_none_or(|address| !is_stand_in(address));
             self.writer.frames(&mut frames.filter(concerns)).or_else(|e| if self.is_off() { Ok(()) } else { Err(e) })
@@ -310,7 +310,7 @@ impl Line {
         }
     }
 
-    /// Whether the agent is there, or may still be found again.
+    /// Fails if the host is lost. A connection that is being re-established counts as alive.
     pub(crate) fn is_there(&self) -> Result<(), Error> {
         if self.calls.closed().is_none() { Ok(()) } else { Err(self.lost()) }
     }
@@ -330,7 +330,7 @@ impl Line {
         postcard::from_bytes(&self.call(&request)?).map_err(Error::failed)
     }
 
-    /// Asks for something that is to hold for the agents that come after a power loss, too.
+    /// Makes a call, and replays it to the new agent after every power loss.
     ///
     /// # Errors
     /// As [`ask`](Self::ask).
@@ -362,29 +362,29 @@ impl Line {
         answer.recv().map_err(|_| self.lost())?
     }
 
-    /// Its machine, if that can be told to stand still or lose its power.
+    /// The host's VM, if it can be suspended and powered off.
     pub(crate) fn machine(&self) -> Option<&Machine> {
         self.machine.as_deref()
     }
 
-    /// Whether its machine has lost its power and is not up again.
+    /// Whether the host's VM has lost power and has not rebooted yet.
     pub(crate) fn is_off(&self) -> bool {
         self.machine.as_ref().is_some_and(|machine| machine.is_off())
     }
 
-    /// Asks for something that nobody waits for.
+    /// Sends a request without waiting for the reply.
     pub(crate) fn tell(&self, ask: &Ask) {
         if let Ok(ask) = postcard::to_stdvec(ask) {
-            // Without an agent it is done already.
+            // If the agent is gone, there is nothing left to do.
             let _ = self.writer.send(Kind::Ask, self.number.fetch_add(1, Ordering::Relaxed), &ask);
         }
     }
 
-    /// Ends the agent, and everything that it has made.
+    /// Shuts down the agent and everything that it created.
     pub(crate) fn hang_up(&self) {
         self.calls.close("the run has ended".into());
         self.wire.iter().for_each(Wire::cut);
-        // An agent that has stopped reading would block the farewell for ever. It ends by itself without one.
+        // An agent that has stopped reading would block this message forever. It also exits without receiving it.
         let (sent, is_sent) = mpsc::channel();
         thread::scope(|scope| {
             scope.spawn(move || {

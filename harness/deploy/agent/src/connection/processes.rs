@@ -19,7 +19,7 @@ use crate::protocol::stream::Kind;
 use crate::sync::lock;
 
 impl Line {
-    /// Starts a process. Returns its number, and this side of its control channel.
+    /// Starts a process. Returns its ID and the local end of its control channel.
     pub(crate) fn spawn(self: &Arc<Self>, spec: ProcessSpec) -> Result<(u64, Option<UnixStream>), Error> {
         if let Some(directory) = spec.log.parent() {
             std::fs::create_dir_all(directory).map_err(Error::failed)?;
@@ -51,8 +51,8 @@ impl Line {
         Ok((number, ours))
     }
 
-    /// Brings along what a process finds beside its log: files that were filled in for it, and folders. Its data and what
-    /// it has logged are on its own host.
+    /// Uploads the generated files and directories next to a process's log. Its data directory and logs are skipped,
+    /// because they originate on the remote host.
     fn bring(&self, spec: &ProcessSpec) -> Result<(), Error> {
         let own =
             |path: &Path| spec.data_dir.as_deref() == Some(path) || path.extension().is_some_and(|end| end == "log");
@@ -72,13 +72,13 @@ impl Line {
         Ok(())
     }
 
-    /// Nobody holds a process any more.
+    /// Releases a process whose last handle was dropped.
     pub(crate) fn forget(&self, number: u64) {
         self.tell(&Ask::Forget { number });
         lock(&self.processes).remove(&number);
     }
 
-    /// The processes that were known are no more.
+    /// Forgets all processes and closes their control channels.
     pub(super) fn end_processes(&self) {
         for ends in std::mem::take(&mut *lock(&self.processes)).into_values() {
             if let Some(control) = ends.control {
@@ -87,7 +87,7 @@ impl Line {
         }
     }
 
-    /// What is to be started, with the run's directory as it is called there.
+    /// Rewrites the run directory in `spec` to its remote path.
     fn translated(&self, mut spec: ProcessSpec) -> ProcessSpec {
         spec.args = spec.args.into_iter().map(|arg| self.text(arg)).collect();
         spec.env = spec.env.into_iter().map(|(name, value)| (name, self.text(value))).collect();
@@ -97,15 +97,15 @@ impl Line {
         spec
     }
 
-    /// A path as it is called there: only what is in the run's directory has another name.
-    pub(crate) fn path(&self, path: &Path) -> PathBuf {
-        self.text(path.into()).into()
+    /// Translates a path for the remote host. Only paths in the run directory change.
+    pub(crate) fn path(&self, local_path: &Path) -> PathBuf {
+        self.text(local_path.into()).into()
     }
 
-    fn text(&self, text: OsString) -> OsString {
-        let Some(there) = self.there.get() else { return text };
+    fn text(&self, value: OsString) -> OsString {
+        let Some(there) = self.there.get() else { return value };
         let (here, there) = (self.here.as_os_str().as_bytes(), there.as_os_str().as_bytes());
-        let (mut rest, mut said) = (text.as_bytes(), Vec::new());
+        let (mut rest, mut said) = (value.as_bytes(), Vec::new());
         while let Some(at) = rest.windows(here.len().max(1)).position(|part| part == here) {
             said.extend_from_slice(&rest[..at]);
             said.extend_from_slice(there);

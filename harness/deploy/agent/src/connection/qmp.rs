@@ -1,5 +1,5 @@
-//! A virtual machine as its emulator has it: it runs, stands still, or is off. The emulator is told in QMP, the language of
-//! QEMU's monitor (QEMU's `docs/interop/qmp-spec`).
+//! Suspends, resumes and powers off a virtual machine through QMP, the protocol of QEMU's monitor (QEMU's
+//! `docs/interop/qmp-spec`).
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
@@ -13,13 +13,13 @@ use serde_json::{Value, json};
 use crate::protocol::stream::LEASE;
 use crate::sync::lock;
 
-/// How long the emulator may take to answer.
+/// How long QEMU may take to reply.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A machine that can be told to stand still, and whose power can be cut.
+/// A VM that can be suspended and powered off.
 pub(crate) struct Machine {
     monitor: PathBuf,
-    /// How long it may take to come up again after a power loss.
+    /// How long the VM may take to reboot after a power loss.
     boot_timeout: Duration,
     state: Mutex<State>,
     changed: Condvar,
@@ -27,15 +27,15 @@ pub(crate) struct Machine {
 
 struct State {
     power: Power,
-    /// Whether it is to stand still while nobody needs it.
+    /// Whether the VM should be suspended while no guard keeps it awake.
     still: bool,
-    /// How many need it now.
+    /// The number of live [`Awake`] guards.
     needed: usize,
-    /// Since when it stands still, if it does.
+    /// The start of the current suspension, if any.
     since: Option<Instant>,
-    /// When it last went on.
+    /// When the VM last resumed.
     woken: Option<Instant>,
-    /// For how long it has stood still in all.
+    /// The total length of completed suspensions.
     stood: Duration,
 }
 
@@ -43,12 +43,12 @@ struct State {
 enum Power {
     On,
     Off,
-    /// It never came back.
+    /// The VM failed to reboot.
     Lost,
 }
 
 impl Machine {
-    /// The one whose emulator listens there.
+    /// Creates a handle for the VM whose QMP socket is `monitor`.
     pub(crate) fn new(monitor: PathBuf, boot_timeout: Duration) -> Machine {
         let state =
             State { power: Power::On, still: false, needed: 0, since: None, woken: None, stood: Duration::ZERO };
@@ -58,7 +58,7 @@ impl Machine {
     /// Keeps the machine running until the guard is dropped. If it is powered off, waits for it to boot.
     ///
     /// # Errors
-    /// If it doesn't come up, or can't be woken.
+    /// If the VM fails to boot or resume.
     pub(crate) fn awake(&self) -> Result<Awake<'_>, Error> {
         let booted =
             self.changed.wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == Power::Off);
@@ -73,10 +73,10 @@ impl Machine {
         Ok(Awake(self))
     }
 
-    /// Has it stand still or go on.
+    /// Suspends or resumes the VM.
     ///
     /// # Errors
-    /// If the emulator doesn't do so.
+    /// If the QMP command fails.
     pub(crate) fn stand_still(&self, still: bool) -> Result<(), Error> {
         let mut state = lock(&self.state);
         if state.still != still && state.power == Power::On && state.needed == 0 {
@@ -86,22 +86,22 @@ impl Machine {
         Ok(())
     }
 
-    /// Whether its emulator says that it stands still.
+    /// Whether QEMU reports the VM as paused.
     ///
     /// # Errors
-    /// If that can't be told.
+    /// If the QMP query fails.
     pub(crate) fn stands_still(&self) -> Result<bool, Error> {
         let _state = lock(&self.state);
         Ok(self.order("query-status")?["status"] == "paused")
     }
 
-    /// Whether nothing can be heard from it now, and nothing is wrong.
+    /// Whether missing heartbeats are expected: the VM is suspended, off, or has only just resumed.
     pub(crate) fn is_silent(&self) -> bool {
         let state = lock(&self.state);
         state.still || state.power == Power::Off || state.woken.is_some_and(|woken| woken.elapsed() < LEASE)
     }
 
-    /// Whether it can be asked without being woken or waited for.
+    /// Whether a call can be made without resuming the VM or waiting for it to boot.
     pub(crate) fn is_at_hand(&self) -> bool {
         let state = lock(&self.state);
         state.power == Power::On && (!state.still || state.needed > 0)
@@ -111,20 +111,20 @@ impl Machine {
         lock(&self.state).power == Power::Off
     }
 
-    /// Cuts its power: the emulator ends, and with it all that was in its memory.
+    /// Cuts the power: QEMU exits, and the guest's memory is lost.
     ///
     /// # Errors
-    /// If the emulator doesn't obey.
+    /// If the QMP command fails.
     pub(crate) fn cut_power(&self) -> Result<(), Error> {
         let mut state = lock(&self.state);
         state.power = Power::Off;
         state.still = false;
-        // The next one has its time from outside.
+        // The rebooted guest takes its time from the host.
         (state.since, state.stood) = (None, Duration::ZERO);
         self.order("quit").map(drop)
     }
 
-    /// It is up again, or will never be.
+    /// Records whether the reboot succeeded, and wakes all waiters.
     pub(crate) fn came_up(&self, up: bool) {
         let mut state = lock(&self.state);
         state.power = if up { Power::On } else { Power::Lost };
@@ -133,7 +133,7 @@ impl Machine {
         self.changed.notify_all();
     }
 
-    /// Has it run or stand still now.
+    /// Resumes or stops the VM immediately.
     fn run(&self, state: &mut State, runs: bool) -> Result<(), Error> {
         self.order(if runs { "cont" } else { "stop" })?;
         let now = Instant::now();
@@ -146,23 +146,23 @@ impl Machine {
         Ok(())
     }
 
-    /// For how long it has stood still in all: so far are its clocks behind.
+    /// The total time spent suspended, which is how far the guest's clocks lag.
     pub(crate) fn stood_still(&self) -> Duration {
         let state = lock(&self.state);
         state.stood + state.since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Tells the emulator to do something, and waits until it has. To be called with the state locked: it listens to one at
-    /// a time.
+    /// Executes a QMP command and waits for its result. The state lock must be held, because the monitor serves one
+    /// client at a time.
     fn order(&self, command: &str) -> Result<Value, Error> {
         let obeyed = || {
             let mut stream = UnixStream::connect(&self.monitor)?;
             stream.set_read_timeout(Some(PATIENCE))?;
             let mut answers = BufReader::new(stream.try_clone()?);
             let mut said = Value::Null;
-            // Whoever connects has to say first that he knows the language.
-            for order in ["qmp_capabilities", command] {
-                writeln!(stream, "{}", json!({ "execute": order }))?;
+            // Every QMP connection starts with capability negotiation.
+            for name in ["qmp_capabilities", command] {
+                writeln!(stream, "{}", json!({ "execute": name }))?;
                 said = answer(&mut answers)?;
             }
             Ok::<_, io::Error>(said)
@@ -171,7 +171,7 @@ impl Machine {
     }
 }
 
-/// What the emulator answers, passing over its greeting and what it tells unasked.
+/// Reads the next QMP reply, skipping the greeting and asynchronous events.
 fn answer(answers: &mut impl BufRead) -> io::Result<Value> {
     let mut line = String::new();
     loop {
@@ -183,13 +183,13 @@ fn answer(answers: &mut impl BufRead) -> io::Result<Value> {
         if let Some(error) = said.get("error") {
             return Err(io::Error::other(error.to_string()));
         }
-        if let Some(answer) = said.get_mut("return") {
-            return Ok(answer.take());
+        if let Some(result) = said.get_mut("return") {
+            return Ok(result.take());
         }
     }
 }
 
-/// A machine that doesn't stand still as long as this is there.
+/// Keeps a VM running until dropped.
 pub(crate) struct Awake<'a>(&'a Machine);
 
 impl Drop for Awake<'_> {

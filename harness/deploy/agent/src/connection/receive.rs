@@ -43,7 +43,7 @@ impl Line {
                 Kind::Control => {
                     let mut processes = lock(&self.processes);
                     let Some(ends) = processes.get_mut(&number) else { continue };
-                    // An end that nobody listens to any more is as good as closed.
+                    // Treat a channel without a reader as closed.
                     let over =
                         body.is_empty() || ends.control.as_mut().is_none_or(|control| control.write_all(body).is_err());
                     if let Some(control) = ends.control.take_if(|_| over) {
@@ -79,7 +79,7 @@ impl Line {
         self.wire.iter().for_each(Wire::cut);
     }
 
-    /// Finds the agent again after the connection has broken, as long as it waits for that.
+    /// Reconnects after the connection broke, retrying until the agent's lease expires.
     fn find_again(&self, reader: &mut Reader) -> io::Result<()> {
         let Some(there) = self.there.get().filter(|_| self.lasting) else {
             return Err(io::ErrorKind::Unsupported.into());
@@ -110,7 +110,7 @@ impl Line {
         Err(last)
     }
 
-    /// Has a machine boot again that has lost its power, and an agent on it that knows of nothing.
+    /// Reboots the VM after a power loss, and replays the persistent requests to its new agent.
     fn boot(self: &Arc<Self>, reader: &mut Reader) -> io::Result<()> {
         let began = Instant::now();
         self.end_processes();

@@ -14,16 +14,16 @@ use crate::connection::Machine;
 use crate::protocol::{Ask, OfDisk};
 use crate::sync::lock;
 
-/// A disk elsewhere.
+/// A disk that is accessed through an agent.
 #[derive(Debug)]
 pub(super) struct FarDisk {
     line: Arc<Line>,
     number: usize,
-    /// What it had done when its machine last lost its power: then it counts anew.
+    /// The totals at the VM's last power loss, after which the agent counts from zero.
     before: Mutex<Counters>,
-    /// What it had done when it was last reached.
+    /// The most recently fetched totals.
     counted: Mutex<Counters>,
-    /// Its modifications before the machine's last power loss, and those seen since.
+    /// The number of modifications before the VM's last power loss, and since then.
     modifications: Mutex<(u64, u64)>,
 }
 
@@ -47,7 +47,7 @@ impl Disk for FarDisk {
 
     fn counters(&self) -> Counters {
         let mut counted = lock(&self.counted);
-        // It is no reason to wake anybody.
+        // Do not resume a suspended VM just to read counters.
         if self.line.machine().is_none_or(Machine::is_at_hand)
             && let Ok(now) = self.ask(OfDisk::Counters)
         {
@@ -86,7 +86,7 @@ impl Disk for FarDisk {
     fn cut_power(&self, cut: PowerCut) -> Result<LossReport, Error> {
         let loss = self.ask(OfDisk::CutPower(cut))?;
         if let Some(machine) = self.line.machine() {
-            // What is durable is in files by now, and they are to be on the disk.
+            // The durable state is now in the backing files. Flush them to the VM's disk.
             self.line.ask::<()>(&Ask::Sync)?;
             let done = self.counters();
             *lock(&self.before) = done;

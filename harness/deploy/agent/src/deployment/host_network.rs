@@ -1,8 +1,8 @@
-//! Hosts on their own network, with their real addresses, for programs that insist on it.
+//! Hosts that keep their own network and real addresses, for programs that require it.
 //!
-//! Nothing is laid over that network and nobody carries frames, so less can be done to it: links are cut and lose packets. A
-//! filter does so on the host of a node, where packets come in; to clients, whose machine is left alone, where they go
-//! out. Hosts send each other datagrams (probes), which show what becomes of them.
+//! There is no overlay and no frame forwarding, so the only link faults are partitions and packet loss. A packet filter
+//! on each node's host applies them to inbound packets. Packets to clients are filtered outbound, so that the clients'
+//! machine is not modified. UDP probes between the hosts verify the faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -22,24 +22,24 @@ use crate::protocol::{Arrival, Ask, OfNetwork, Way};
 use crate::sync::lock;
 use crate::time::now;
 
-/// What each link is probed with.
+/// The probe burst sent over each link.
 const PROBE: Shots = Shots { count: 3, size: 64, every: Duration::from_millis(2), wait: Duration::ZERO };
 /// How long the first probes may take to arrive.
 const FIRST_ARRIVAL: Duration = Duration::from_secs(1);
 
-/// That links can't be harmed, for this reason.
+/// The error for hosts on which link faults are unavailable.
 pub fn packet_filter_unsupported(why: String) -> Lacking {
     let needs = "packet filters (nftables) on the nodes' hosts".into();
     Lacking { family: Family::Links, needs, why: format!("{why}. Or leave `network: host` out of `hosts`") }
 }
 
-/// The network between the hosts of one run. Processes on them are others' business.
+/// The physical network between the hosts of a run. It does not manage processes.
 #[derive(Debug)]
 pub(crate) struct Underlay {
     hosts: Vec<Host>,
-    /// What is in force, where it is not nothing.
+    /// The active rules. Open links have no entry.
     rules: Mutex<BTreeMap<Link, Rule>>,
-    /// Held while datagrams are on their way: volleys take turns.
+    /// Serializes probe bursts.
     turn: Mutex<()>,
     packet_filter_unsupported: Option<Lacking>,
 }
@@ -52,10 +52,10 @@ struct Host {
 }
 
 impl Underlay {
-    /// Learns the hosts' addresses, makes them known to each other by name, and sees that everybody hears everybody.
+    /// Discovers the hosts' addresses, distributes their names, and verifies full connectivity.
     ///
     /// # Errors
-    /// If a host can't be found by an address, or somebody isn't heard.
+    /// If a host's address cannot be determined, or a link delivers no probe.
     pub(crate) fn new(hosts: &[HostSpec], lines: Vec<Arc<Line>>) -> Result<Underlay, Error> {
         let address = |line: &Line, others: &[Ipv4Addr]| {
             let asked = line.ask::<Ipv4Addr>(&Ask::Network(OfNetwork::Address { others: others.to_vec() }));
@@ -90,7 +90,7 @@ impl Underlay {
         }
     }
 
-    /// Asks hosts at the same time, and takes their answers in their order.
+    /// Calls the hosts concurrently, and handles their replies in host order.
     fn on_all<T: DeserializeOwned + Send>(
         &self,
         ask: impl Fn(usize) -> Option<Ask>,
@@ -112,7 +112,7 @@ impl Underlay {
         place.ok_or_else(|| Error::failed(format!("there is no host {host}")))
     }
 
-    /// The host where a link's packets are filtered, and how they are known there.
+    /// The index of the host that filters a link, and the flow that matches its packets there.
     fn way(&self, (from, to): &Link) -> Result<(usize, Way), Error> {
         let (from, to) = (self.place(from)?, self.place(to)?);
         let comes = self.hosts[to].node;
@@ -120,14 +120,14 @@ impl Underlay {
         Ok((at, Way { other: self.hosts[other].address, comes }))
     }
 
-    /// Sends volleys over links between hosts at these places, and returns what has arrived at each host.
+    /// Sends a probe burst over each link, given as host indices. Returns the arrivals at each host.
     fn fire(&self, links: &[(usize, usize)], shots: &Shots) -> Result<Vec<Vec<Arrival>>, Error> {
         let _turn = lock(&self.turn);
         let volley = now() as u64;
         let hear = |_| Some(Ask::Network(OfNetwork::Hear { volley }));
         let began = Instant::now();
         self.on_all(hear, |_, _: Vec<Arrival>| ())?;
-        // Who is far away from here may be as far from each other.
+        // Use the controller's round-trip time to the hosts as an estimate of the latency between them.
         let far = began.elapsed();
         let fire = |from| {
             let to: Vec<_> =
@@ -142,7 +142,7 @@ impl Underlay {
     }
 }
 
-/// What became of the shots of one host at another, whose clock is ahead by so much.
+/// Summarizes the probes from host `from` at a receiver whose clock is `ahead` nanoseconds ahead.
 fn volley(shots: &Shots, arrived: &[Arrival], from: usize, ahead: i64) -> Volley {
     let mut volley = Volley { sent: shots.count, latencies: vec![None; shots.count as usize], ..Volley::default() };
     let mut last = 0;
@@ -264,7 +264,7 @@ mod tests {
             [arrival(1, 0, 900), arrival(2, 3, 5), arrival(1, 2, 950), arrival(1, 1, 800), arrival(1, 2, 990)];
         let seen = volley(&shots, &arrived, 1, 900);
         let nanos = |latency: &Option<Duration>| latency.map(|latency| latency.as_nanos());
-        // Clocks are known to some microseconds only, and nothing arrives before it was sent.
+        // Clock offsets are only accurate to microseconds, so negative latencies are clamped to zero.
         assert_eq!(seen.latencies.iter().map(nanos).collect::<Vec<_>>(), [Some(0), Some(0), Some(50), None]);
         assert_eq!((seen.sent, seen.arrived(), seen.copies, seen.overtaken), (4, 3, 1, 1));
         assert_eq!(volley(&shots, &arrived, 7, 0).arrived(), 0);

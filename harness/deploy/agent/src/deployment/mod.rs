@@ -1,4 +1,4 @@
-//! Hosts of which the nodes' are elsewhere.
+//! A deployment whose nodes run on remote hosts.
 
 mod disk;
 pub(crate) mod host_network;
@@ -36,7 +36,7 @@ pub(crate) struct Spread {
     lines: Lines,
 }
 
-/// The lines to agents, by the places of their hosts. Whatever becomes of the run, the agents hear when it is over.
+/// The agent connections, by host index. Dropping them shuts the agents down, however the run ends.
 #[derive(Debug)]
 struct Lines(Vec<Option<Arc<Line>>>);
 
@@ -53,8 +53,8 @@ impl Drop for Lines {
 }
 
 impl Spread {
-    /// Has an agent for every node's host, started as `wanted` says, and found again if `launcher` can. All at once, for
-    /// some take long. On the hosts' own network clients' hosts have one, too.
+    /// Launches an agent for each node's host, concurrently because launching can be slow. Connections are resumable if
+    /// `launcher` supports it. On the hosts' own network, client hosts get agents too.
     pub(crate) fn up(
         hosts: &[HostSpec],
         options: &Options,
@@ -116,7 +116,7 @@ impl Spread {
         Ok(site)
     }
 
-    /// The fabric has seen its own probes pass; this is about the rest of the way.
+    /// Verifies the path to each remote host. The fabric's own probes only reach the local proxies.
     fn wait_until_they_answer(&self, hosts: &[HostSpec]) -> Result<(), Error> {
         for line in self.lines.all() {
             let Some(other) = hosts.iter().find(|other| other.name != line.host()) else { continue };
@@ -143,7 +143,7 @@ impl Site for Spread {
         let address = self.here.renumber(host)?;
         let names = self.lines.0.iter().position(|line| line.as_ref().is_some_and(|line| line.host() == host));
         if let Some(place) = names {
-            // Its own host first: the others are to reach it.
+            // Update the host itself first, so that the others can reach it.
             let own = self.lines.0[place].iter();
             let others = self
                 .lines
@@ -201,7 +201,7 @@ impl Site for Spread {
         self.lines.all().flat_map(|line| line.mishaps()).collect()
     }
 
-    /// Agents use some elsewhere.
+    /// Excludes the CPU time of the agents.
     fn cpu_time(&self) -> Duration {
         self.here.cpu_time()
     }

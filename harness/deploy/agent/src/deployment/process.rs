@@ -12,7 +12,7 @@ use crate::connection::Line;
 use crate::protocol::{Ask, OfProcess};
 use crate::sync::lock;
 
-/// A process elsewhere.
+/// A process that is controlled through an agent.
 pub(super) struct Far {
     pub(super) line: Arc<Line>,
     pub(super) number: u64,

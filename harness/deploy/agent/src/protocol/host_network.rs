@@ -5,40 +5,40 @@ use std::net::Ipv4Addr;
 use duress_deploy_api::links::{Rule, Shots};
 use serde::{Deserialize, Serialize};
 
-/// What it can be asked for.
+/// A request that concerns the host's own network.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum OfNetwork {
-    /// Its host's address: the one at which SSH has reached it, or from which it reaches these others. From then on it hears
-    /// probes.
+    /// Returns the host's address: the one that SSH connected to, or its source address towards `others`. Also starts
+    /// the probe listener.
     Address { others: Vec<Ipv4Addr> },
-    /// What keeps packets from being filtered there, if anything does.
+    /// Returns the reason why packet filtering is unavailable, if it is.
     Lacks,
-    /// Do this to packets from now on, and nothing else.
+    /// Replaces all filter rules.
     Filter(Vec<(Way, Rule)>),
-    /// What is done on these ways, and was done so far.
+    /// Returns the active rule and the counters of each flow.
     Look(Vec<Way>),
-    /// Send datagrams to others.
+    /// Sends a probe burst to other hosts.
     Fire { volley: u64, from: usize, to: Vec<Ipv4Addr>, shots: Shots },
-    /// What has come of the last volley. From now on this one is listened to.
+    /// Returns the arrivals of the previous burst, and starts recording the given one.
     Hear { volley: u64 },
 }
 
-/// One direction of what passes between this host and another.
+/// One direction of the traffic between this host and a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Way {
-    /// The other host.
+    /// The peer's address.
     pub(crate) other: Ipv4Addr,
-    /// Whether it comes from there.
+    /// Whether the traffic comes from the peer.
     pub(crate) comes: bool,
 }
 
-/// A datagram that has arrived.
+/// A received probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Arrival {
-    /// The place of its sender's host.
+    /// The index of the sending host.
     pub(crate) from: usize,
-    /// Which one it is.
+    /// The probe's sequence number in its burst.
     pub(crate) shot: u32,
-    /// How long it took in nanoseconds, if the clocks of both hosts told the same.
+    /// The one-way latency in nanoseconds, not corrected for the hosts' clock offset.
     pub(crate) took: i64,
 }

@@ -1,4 +1,4 @@
-//! What an agent can be asked for: the calls of `duress-deploy-api`'s traits, as data. Each has the answer that its call has.
+//! The agent's requests. They mirror the trait methods of `duress-deploy-api`, and have the same results.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -12,42 +12,42 @@ use serde::{Deserialize, Serialize};
 
 use super::host_network::OfNetwork;
 
-/// One call.
+/// An RPC request to an agent.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Ask {
-    /// Make the host with this place among all of them. Answered by the folder in which it keeps what is the run's.
+    /// Creates the host at `index` in `all`. Returns the agent's run directory.
     Up { place: usize, all: Vec<Neighbour> },
-    /// What its wall clock says, in nanoseconds since 1970.
+    /// Returns the wall-clock time, in nanoseconds since 1970.
     Time,
-    /// How much its control group lets it have.
+    /// Returns the cgroup's memory and CPU limits.
     Size,
     /// A host has a new address.
     Moved { place: usize, address: Ipv4Addr },
-    /// Put a file there that is none yet, or make a folder.
+    /// Creates a file unless it exists, or a directory if there is no content.
     Put { path: PathBuf, content: Option<Vec<u8>> },
-    /// Start a process, which is known by this number from now on.
+    /// Starts a process. Later requests identify it by `number`.
     Spawn { number: u64, spec: ProcessSpec },
-    /// Nobody holds this process any more.
+    /// Releases a process whose last handle was dropped.
     Forget { number: u64 },
-    /// Something is done to a process.
+    /// Operates on a process.
     Process { number: u64, what: OfProcess },
-    /// Set the host's clocks before its main process starts.
+    /// Sets the host's clocks before its main process starts.
     PrepareClocks { changes: Vec<(Clock, Change)> },
-    /// Check that all processes use the host's clocks.
+    /// Checks that all processes use the host's clocks.
     VerifyClocks,
-    /// Skew its clocks.
+    /// Skews a process's clocks.
     Skew { number: u64, changes: Vec<(Clock, Change)> },
-    /// What it is told of the time.
+    /// Reads a process's clocks.
     Read { number: u64 },
-    /// The same for a while.
+    /// Samples a process's clocks over time.
     Watch { number: u64, within: Duration, enough: Vec<Enough> },
-    /// Put a disk under a directory. Answered by its number.
+    /// Mounts a fault-injecting disk on a directory. Returns the disk's number.
     Mount { directory: PathBuf },
-    /// Have the kernel write down all that it still holds.
+    /// Flushes the kernel's page cache with `sync`.
     Sync,
-    /// Something about the network that the host is on, where that is not ours.
+    /// Operates on the host's own network.
     Network(OfNetwork),
-    /// Something is done to a disk.
+    /// Operates on a disk.
     Disk { number: usize, what: OfDisk },
 }
 
@@ -89,7 +89,7 @@ pub(crate) enum OfDisk {
     Unmount,
 }
 
-/// An answer as it is sent.
+/// Encodes a reply for transmission.
 pub(crate) fn said<T: Serialize>(answer: &T) -> Result<Vec<u8>, Error> {
     postcard::to_stdvec(answer).map_err(Error::failed)
 }

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-/// The most bytes of a log in one message.
+/// The maximum number of log bytes in one message.
 const MAX_CHUNK: u64 = 1 << 16;
 
 /// The agent's record of what it has sent.

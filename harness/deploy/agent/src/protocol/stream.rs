@@ -1,11 +1,11 @@
-//! Messages over a stream of bytes, whatever carries it.
+//! Message framing over any byte stream.
 //!
-//! Each has a kind, a number (of a call, or of a process) and a body. What comes before the agent's [`HELLO`] is somebody
-//! else's: shells like to greet.
+//! A message has a kind, the ID of a call or process, and a body. Output before the agent's [`HELLO`], such as a login
+//! banner, is skipped.
 //!
-//! A stream may break and another one take its place ([`go_on`]), where there is a way to an agent that is running
-//! already. Each side says now and then how many messages it has heard, keeps its own until then, and says them again.
-//! Frames are not kept: networks lose some.
+//! If the launcher can reconnect to a running agent, a session [resumes](go_on) on a new stream. Heartbeats acknowledge
+//! the number of messages received. Each side buffers its unacknowledged messages and retransmits them after
+//! reconnecting. Ethernet frames are not retransmitted, because networks may lose them anyway.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -15,33 +15,34 @@ use std::time::Duration;
 
 use crate::sync::lock;
 
-/// The agent's first line. It changes with the messages.
+/// The agent's handshake line. Its version changes with the protocol.
 pub(crate) const HELLO: &str = "duress-agent 4";
-/// What begins the broker's line if nobody could be started.
+/// The prefix of the line with which the broker reports a failed launch.
 pub(crate) const FAILED: &str = "duress-failed: ";
-/// Whoever has nothing to say says so this often.
+/// The interval between heartbeats.
 pub(crate) const ALIVE: Duration = Duration::from_secs(1);
-/// Who is silent for so long is gone: the agent ends everything, and the controller gives the host up.
+/// A peer that is silent for this long is dead: the agent tears everything down, and the controller declares the host
+/// lost.
 pub(crate) const LEASE: Duration = Duration::from_secs(10);
-/// Nothing that is said is longer.
+/// The size limit of a message, and of the retransmission buffer.
 const LONGEST: usize = 64 << 20;
 
-/// What a message is about.
+/// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A frame that crosses the cable.
+    /// A tunnelled Ethernet frame.
     Frame,
-    /// The agent is asked for something.
+    /// A request to the agent.
     Ask,
-    /// Its answer.
+    /// The agent's reply.
     Answer,
-    /// Bytes of a process's control channel; none at its end.
+    /// Bytes of a process's control channel. An empty body means EOF.
     Control,
-    /// What a process has written to its log.
+    /// New output in a process's log.
     Log,
-    /// Somebody is there, and has heard as many messages as its number says.
+    /// A heartbeat. Its number acknowledges that many messages.
     Alive,
-    /// Nobody needs the agent any more.
+    /// Tells the agent to exit.
     End,
     /// A piece of the log of one of a node's sidecars: see [`sidecar_logs`](crate::protocol::sidecar_logs).
     SidecarLog,
@@ -51,39 +52,39 @@ const KINDS: [Kind; 8] =
     [Kind::Frame, Kind::Ask, Kind::Answer, Kind::Control, Kind::Log, Kind::Alive, Kind::End, Kind::SidecarLog];
 
 impl Kind {
-    /// Whether it is said again over another stream.
+    /// Whether such messages are retransmitted after a reconnection.
     fn is_kept(self) -> bool {
         !matches!(self, Kind::Frame | Kind::Alive)
     }
 }
 
-/// The end that messages are written to.
+/// The sending half of a session.
 pub(crate) struct Writer(Mutex<Out>);
 
 struct Out {
-    /// None while there is no stream.
+    /// `None` while disconnected.
     stream: Option<BufWriter<Box<dyn Write + Send>>>,
-    /// Whether another one may take its place.
+    /// Whether the session can resume on a new stream.
     lasting: bool,
-    /// What the other side may not have heard yet, as it is written.
+    /// The encoded messages that the peer has not acknowledged.
     kept: VecDeque<Vec<u8>>,
-    /// So many bytes.
+    /// The total size of `unacked`.
     size: usize,
-    /// How many messages before those it has heard.
+    /// The number of messages that the peer has acknowledged.
     heard: u64,
 }
 
 impl Writer {
-    /// Writes to a stream, and to another one if that breaks and it is `lasting`.
+    /// Creates a writer. A `resumable` one buffers messages for retransmission.
     pub(crate) fn new(stream: impl Write + Send + 'static, lasting: bool) -> Writer {
         let stream = Some(buffered(stream));
         Writer(Mutex::new(Out { stream, lasting, kept: VecDeque::new(), size: 0, heard: 0 }))
     }
 
-    /// Says something, now or as soon as there is a stream again.
+    /// Sends a message, or buffers it until the session resumes.
     ///
     /// # Errors
-    /// If there will never be one.
+    /// If the stream is broken and the session cannot resume.
     pub(crate) fn send(&self, kind: Kind, number: u64, body: &[u8]) -> io::Result<()> {
         let mut out = lock(&self.0);
         if out.lasting && kind.is_kept() {
@@ -91,13 +92,13 @@ impl Writer {
             put(&mut message, kind, number, body)?;
             out.size += message.len();
             out.kept.push_back(message);
-            // Nobody listens for so long.
+            // Give up on resuming once the buffer exceeds its limit.
             out.lasting = out.size <= LONGEST;
         }
         out.write(|stream| put(stream, kind, number, body))
     }
 
-    /// Sends frames, at once.
+    /// Sends a batch of frames and flushes it.
     pub(crate) fn frames(&self, frames: &mut dyn Iterator<Item = &[u8]>) -> io::Result<()> {
         lock(&self.0).write(|stream| {
             for frame in frames {
@@ -107,7 +108,7 @@ impl Writer {
         })
     }
 
-    /// The other side has heard so many messages.
+    /// Records that the peer has received `messages` messages in total.
     pub(crate) fn heard(&self, messages: u64) {
         let mut out = lock(&self.0);
         while out.heard < messages
@@ -118,7 +119,7 @@ impl Writer {
         }
     }
 
-    /// Writes to another stream, whose other side knows of nothing that was said before.
+    /// Starts a new session on `stream`, discarding unacknowledged messages.
     pub(crate) fn start_over(&self, stream: impl Write + Send + 'static) {
         let mut out = lock(&self.0);
         out.kept.clear();
@@ -126,7 +127,7 @@ impl Writer {
         drop(out.stream.replace(buffered(stream)).map(BufWriter::into_parts));
     }
 
-    /// There will be no other stream.
+    /// Makes the next stream failure final.
     pub(crate) fn end(&self) {
         lock(&self.0).lasting = false;
     }
@@ -139,7 +140,7 @@ impl Out {
             None => Err(io::ErrorKind::NotConnected.into()),
         };
         if written.is_err() && self.lasting {
-            // What it still holds is kept, too, and must not be written when it is dropped.
+            // The buffered bytes will be retransmitted, so they must not be flushed on drop.
             drop(self.stream.take().map(BufWriter::into_parts));
             return Ok(());
         }
@@ -151,10 +152,10 @@ fn buffered(stream: impl Write + Send + 'static) -> BufWriter<Box<dyn Write + Se
     BufWriter::with_capacity(1 << 18, Box::new(stream))
 }
 
-/// Goes on over another stream, to which the reader has [turned](Reader::turn_to), where the last one broke off.
+/// Resumes a session on a new stream, to which the reader has already [switched](Reader::turn_to).
 ///
 /// # Errors
-/// If that breaks as well, or nobody there knows how to.
+/// If the new stream breaks too, or the peer does not start with an acknowledgement.
 pub(crate) fn go_on(writer: &Writer, reader: &mut Reader, mut output: impl Write + Send + 'static) -> io::Result<()> {
     put(&mut output, Kind::Alive, reader.heard.load(Ordering::SeqCst), &[])?;
     output.flush()?;
@@ -168,7 +169,7 @@ pub(crate) fn go_on(writer: &Writer, reader: &mut Reader, mut output: impl Write
     Ok(())
 }
 
-/// How many bytes are before a message's body.
+/// The size of a message header, in bytes.
 const HEAD: usize = 13;
 
 fn put(stream: &mut impl Write, kind: Kind, number: u64, body: &[u8]) -> io::Result<()> {
@@ -178,11 +179,11 @@ fn put(stream: &mut impl Write, kind: Kind, number: u64, body: &[u8]) -> io::Res
     stream.write_all(body)
 }
 
-/// The end that messages are read from.
+/// The receiving half of a session.
 pub(crate) struct Reader {
     stream: BufReader<Box<dyn Read + Send>>,
     body: Vec<u8>,
-    /// How many messages it has heard that are said again.
+    /// The number of reliable messages received.
     heard: Arc<AtomicU64>,
 }
 
@@ -192,20 +193,20 @@ impl Reader {
         Reader { stream, body: Vec::new(), heard: Arc::default() }
     }
 
-    /// Reads another stream from now on.
+    /// Switches to a new stream.
     pub(crate) fn turn_to(&mut self, stream: impl Read + Send + 'static) {
         self.stream = BufReader::with_capacity(1 << 18, Box::new(stream));
     }
 
-    /// How many messages it has heard, to be told to the other side.
+    /// The shared count of received messages, which heartbeats acknowledge.
     pub(crate) fn heard(&self) -> Arc<AtomicU64> {
         self.heard.clone()
     }
 
-    /// The next message.
+    /// Reads the next message.
     ///
     /// # Errors
-    /// At the end of the stream, or if this is no message.
+    /// At EOF, or if the header is malformed.
     pub(crate) fn next(&mut self) -> io::Result<(Kind, u64, &[u8])> {
         let mut head = [0; HEAD];
         self.stream.read_exact(&mut head)?;
@@ -219,10 +220,10 @@ impl Reader {
         Ok((*kind, u64::from_le_bytes(number), &self.body))
     }
 
-    /// Passes over what comes before the agent's first line.
+    /// Reads up to and including the agent's handshake line.
     ///
     /// # Errors
-    /// What is said instead of it; nothing at the end of the stream.
+    /// The reason why there was no handshake, or `None` at EOF.
     pub(crate) fn greeted(&mut self) -> Result<(), Option<String>> {
         const MOST: usize = 1_000;
         for _ in 0..MOST {
@@ -281,7 +282,7 @@ mod tests {
         assert_eq!(reader.next().unwrap().1, 1);
         theirs.shutdown(std::net::Shutdown::Both).unwrap();
         drop(reader.next());
-        // Nobody notices while there is no stream; frames are gone.
+        // Sends succeed while disconnected, but frames are dropped.
         writer.send(Kind::Ask, 3, b"meanwhile").unwrap();
         writer.frames(&mut [&b"frame"[..]].into_iter()).unwrap();
         let heard = reader.heard().load(Ordering::SeqCst);

@@ -1,14 +1,14 @@
-//! How much a control group lets its processes have, as the kernel tells those who are in it.
+//! Reads a cgroup's memory and CPU limits from inside it.
 
 use std::fs;
 
 use duress_deploy_api::Size;
 
-/// That of the container that this is called in.
+/// The limits of the current container.
 pub(crate) fn size() -> Size {
     let read = |path: &str| fs::read_to_string(format!("/sys/fs/cgroup/{path}")).ok();
     let number = |path: &str| read(path)?.trim().parse::<u64>().ok();
-    // The second version of control groups has one file for both figures of processors, the first has two.
+    // cgroup v2 stores the CPU quota and period in one file, v1 in two.
     let memory = number("memory.max").or_else(|| number("memory/memory.limit_in_bytes"));
     let both = read("cpu.max").and_then(|text| {
         let (quota, period) = text.trim().split_once(' ')?;

@@ -15,18 +15,19 @@ use duress_local::sandbox;
 use super::handler::{Agent, DOOR, own};
 use crate::time::now;
 
-/// Where an agent keeps what is the run's, if others than itself have to know.
+/// The environment variable that sets the agent's run directory, for launchers that need to know it.
 pub const FOLDER: &str = "DURESS_AGENT_FOLDER";
 
-/// The option of an agent whose host is on the network that it finds.
+/// The agent's flag for staying on the host's own network.
 pub const ON_THEIR_NETWORK: &str = "--host-network";
 
-/// Serves the controller at standard input and output, until it is gone. The folder is named only in the process that
-/// works, and is where it keeps what is the run's. One that is `lasting` waits a while for another connection when one
-/// breaks; [`again`] makes it. Its host is on a network of ours, or on the one that it finds.
+/// Serves the controller on standard input and output until it disconnects.
+///
+/// `folder` is the run directory, and is given only to the inner, sandboxed process. A `resumable` agent waits for a
+/// [reconnection](again) when its connection breaks.
 ///
 /// # Errors
-/// If no sandbox can be had here.
+/// If the sandbox cannot be created.
 pub fn agent(folder: Option<&Path>, lasting: bool, network: Network) -> Result<ExitCode, Error> {
     if let Some(folder) = folder {
         sandbox::prepare_inside(network).map_err(Error::failed)?;
@@ -39,23 +40,23 @@ pub fn agent(folder: Option<&Path>, lasting: bool, network: Network) -> Result<E
     args.extend(lasting.then(|| "--lasting".into()));
     args.extend((network == Network::Host).then(|| ON_THEIR_NETWORK.into()));
     let status = sandbox::enter(&args, network).and_then(|inside| inside.wait()).map_err(Error::failed);
-    // What can't be removed was put there by others.
+    // Files that cannot be removed were created by another user.
     let _ = std::fs::remove_dir_all(&folder);
     let code = status?.into_raw() >> 8;
     Ok(ExitCode::from(code as u8))
 }
 
-/// Leads from standard input and output to an agent that is running already, with this folder.
+/// Connects standard input and output to the running agent whose run directory is `folder`.
 ///
 /// # Errors
-/// If it is not there any more.
+/// If that agent has exited.
 pub fn again(folder: &Path) -> Result<ExitCode, Error> {
     let gone = |e| Error::gone(format!("the agent of {} is gone: {e}", folder.display()));
     let mut stream = UnixStream::connect(folder.join(DOOR)).map_err(gone)?;
     let mut there = stream.try_clone().map_err(gone)?;
     let (mut input, mut output) = (own(io::stdin()).map_err(gone)?, own(io::stdout()).map_err(gone)?);
     thread::spawn(move || {
-        // Whatever it is that ends it, the other side is to know.
+        // Signal EOF to the agent, whatever ended the copy.
         let _ = pass(&mut input, &mut there);
         let _ = there.shutdown(Shutdown::Write);
     });
@@ -63,8 +64,7 @@ pub fn again(folder: &Path) -> Result<ExitCode, Error> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Passes everything on, as it comes. `io::copy` would have the kernel do it, which keeps others from a pipe while it
-/// waits for what comes next.
+/// Copies bytes as they arrive. `io::copy` would splice in the kernel, which locks the pipe while waiting for data.
 fn pass(from: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 16];
     loop {

@@ -27,23 +27,23 @@ use crate::protocol::{Ask, OfDisk, OfProcess, said};
 use crate::sync::lock;
 use crate::time::now;
 
-/// How often logs are looked at.
+/// How often logs are checked for new output.
 const GLANCE: Duration = Duration::from_millis(50);
 
-/// Where an agent that lasts waits for another connection.
+/// The socket on which a resumable agent accepts reconnections.
 pub(super) const DOOR: &str = "door";
 
-/// Ends everything when the controller has been silent for too long.
+/// Exits, and thereby tears down the sandbox, when the controller's lease expires.
 fn watch(heard: &Mutex<Instant>) {
     while lock(heard).elapsed() <= LEASE {
         thread::sleep(ALIVE);
     }
-    // Nor does anybody read this, perhaps.
+    // Standard error may be disconnected too.
     let _ = writeln!(io::stderr(), "the controller is gone");
     std::process::exit(1);
 }
 
-/// Where other connections come in: from this user only.
+/// Binds the reconnection socket, accessible to this user only.
 fn door(folder: &Path) -> io::Result<UnixListener> {
     let path = folder.join(DOOR);
     let door = UnixListener::bind(&path)?;
@@ -51,7 +51,7 @@ fn door(folder: &Path) -> io::Result<UnixListener> {
     Ok(door)
 }
 
-/// A standard stream as a file.
+/// Duplicates a standard stream as an unbuffered file.
 pub(super) fn own(stream: impl AsFd) -> io::Result<File> {
     Ok(stream.as_fd().try_clone_to_owned()?.into())
 }
@@ -60,25 +60,25 @@ pub(super) struct Agent {
     folder: PathBuf,
     network: Network,
     writer: Writer,
-    /// How many messages it has heard.
+    /// The number of messages received.
     heard: Arc<AtomicU64>,
     host: OnceLock<Outpost>,
     processes: Mutex<BTreeMap<u64, Arc<Running>>>,
     sidecar_logs: Mutex<SidecarLogs>,
     disks: Mutex<Vec<Arc<dyn Disk>>>,
-    /// The network that its host is on, if that isn't ours.
+    /// Used only if the host stays on its own network.
     host_network: HostNetwork,
-    /// The clocks of its machine, if it is those that are skewed.
+    /// Set if clock faults apply to the whole machine.
     kernel_clocks: Option<KernelClocks>,
 }
 
-/// A process that the controller knows.
+/// A process started for the controller.
 struct Running {
     process: duress_local::Process,
     log: Mutex<File>,
     /// The folder with the logs of its sidecars, if the process is a node.
     node_folder: Option<PathBuf>,
-    /// What it is still to be told over its control channel.
+    /// The queue of data to write to its control channel.
     told: mpsc::Sender<Vec<u8>>,
 }
 
@@ -86,9 +86,9 @@ impl Agent {
     pub(super) fn serve(folder: PathBuf, lasting: bool, network: Network) -> io::Result<()> {
         let heard = Arc::new(Mutex::new(Instant::now()));
         let watched = heard.clone();
-        // By itself: whatever else this does may wait for ever for somebody who is gone.
+        // The lease needs its own thread: any other may block forever on a dead controller.
         thread::spawn(move || watch(&watched));
-        // Nothing else here reads or writes them, and what is sent is buffered once.
+        // Nothing else uses these streams, so bypass the standard library's extra buffering.
         let (input, mut output) = (own(io::stdin())?, own(io::stdout())?);
         writeln!(output, "\n{HELLO}")?;
         let door = lasting.then(|| door(&folder)).transpose()?;
@@ -111,11 +111,11 @@ impl Agent {
             let (kind, number, body) = match (reader.next(), &door) {
                 (Ok(message), _) => message,
                 (Err(_), Some(door)) => {
-                    // Whoever watches ends everything if nobody comes.
+                    // The lease thread exits the process if the controller does not reconnect.
                     while agent.let_in(door, &mut reader).is_err() {}
                     continue;
                 }
-                // Nobody is there any more, and that is how an agent's work ends.
+                // EOF from the controller is a normal shutdown.
                 (Err(error), None) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 (Err(error), None) => return Err(error),
             };
@@ -128,11 +128,11 @@ impl Agent {
                 }
                 Kind::Ask => {
                     let (agent, ask) = (agent.clone(), postcard::from_bytes::<Ask>(body));
-                    // Some take long, and none may wait for another.
+                    // Some requests are slow, and must not delay the others.
                     thread::spawn(move || {
                         let answer = ask.map_err(Error::failed).and_then(|ask| agent.answer(ask));
                         let answer = postcard::to_stdvec(&answer).unwrap_or_default();
-                        // Without a controller nobody wants to know.
+                        // Sending fails only if the controller is gone.
                         let _ = agent.writer.send(Kind::Answer, number, &answer);
                     });
                 }
@@ -148,7 +148,7 @@ impl Agent {
         }
     }
 
-    /// Goes on with a controller that comes back.
+    /// Accepts a reconnection and resumes the session.
     fn let_in(&self, door: &UnixListener, reader: &mut Reader) -> io::Result<()> {
         let (mut stream, _) = door.accept()?;
         writeln!(stream, "\n{HELLO}")?;
@@ -156,7 +156,7 @@ impl Agent {
         go_on(&self.writer, reader, stream)
     }
 
-    /// Says again and again that it is there.
+    /// Sends heartbeats until the connection fails.
     fn beat(&self) {
         while self.writer.send(Kind::Alive, self.heard.load(Ordering::SeqCst), &[]).is_ok() {
             thread::sleep(ALIVE);
@@ -240,7 +240,7 @@ impl Agent {
         let path = spec.log.clone();
         let node_folder = path.parent().filter(|_| spec.data_dir.is_some()).map(Path::to_owned);
         lock(&self.sidecar_logs).starting(&path);
-        // Earlier lives wrote to the same file.
+        // Earlier incarnations wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
         let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
         let mut log = File::open(&path).map_err(Error::failed)?;
@@ -249,7 +249,7 @@ impl Agent {
         if let Some(control) = process.take_control() {
             let (mut to, mut from) = (control.try_clone().map_err(Error::failed)?, control);
             thread::spawn(move || {
-                // One that doesn't listen any more has ended.
+                // A failed write means that the process has exited.
                 while tells.recv().is_ok_and(|bytes| !bytes.is_empty() && to.write_all(&bytes).is_ok()) {}
             });
             let agent = self.clone();
@@ -280,7 +280,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Tells the controller what is new in a process's log.
+    /// Sends a process's new log output to the controller.
     fn tell_log(&self, number: u64, running: &Running) {
         let mut log = lock(&running.log);
         let mut buffer = vec![0; 1 << 16];
@@ -301,7 +301,7 @@ impl Agent {
         match what {
             OfProcess::Kill => {
                 process.kill()?;
-                // Whoever hears of the end may look at the log at once.
+                // The caller may read the log as soon as it gets the reply.
                 self.tell_log(number, &running);
                 said(&())
             }
@@ -328,7 +328,7 @@ impl Agent {
     }
 }
 
-/// Puts a file or a folder where there is nothing yet.
+/// Creates a file or directory unless it exists.
 fn put(path: &Path, content: Option<&[u8]>) -> io::Result<()> {
     match content {
         None => std::fs::create_dir_all(path),

@@ -1,7 +1,7 @@
-//! The clocks of a virtual machine's kernel: set, and made to run fast or slow, as a time server does it (`adjtimex(2)`).
+//! Steps and slews a VM's kernel clocks with `adjtimex(2)`, as an NTP daemon does.
 //!
-//! Every program on the machine sees that, however it asks, and so do timers and the times of files. It is measured
-//! against `CLOCK_MONOTONIC_RAW`, which nothing adjusts. Only a kernel that was booted for that is ever touched.
+//! This affects every program in the VM, as well as timers and file timestamps. Skew is measured against
+//! `CLOCK_MONOTONIC_RAW`, which cannot be adjusted. Only a kernel booted for this purpose is ever modified.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use nix::time::ClockId;
 
 use crate::sync::lock;
 
-/// What stands on the command line of a kernel whose clocks are ours.
+/// The kernel parameter that allows the agent to adjust the clocks.
 pub const KERNEL_CLOCKS_PARAMETER: &str = "duress.clocks=machine";
-/// By so many parts per million a kernel's clocks can be fast or slow at most.
+/// The largest rate error that the kernel supports, in parts per million.
 const MOST_PPM: f64 = 100_000.0;
-/// A clock that is off by fewer nanoseconds is true: two clocks can't be read at one moment.
+/// Offsets below this many nanoseconds are noise, because two clocks cannot be read simultaneously.
 const UNSEEN: i64 = 500_000;
-/// For the same reason a rate takes so long to measure.
+/// How long it takes to measure a rate despite that noise.
 const SPAN: Duration = Duration::from_millis(400);
 /// In nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
-/// Whether a kernel can't do this to its clocks.
+/// Returns the reason if a kernel cannot apply these changes to its clocks.
 pub(crate) fn lacks(changes: &[(Clock, Change)]) -> Option<Lacking> {
     let can = |(clock, change): &(Clock, Change)| match change {
         Change::Reset => true,
@@ -39,28 +39,28 @@ pub(crate) fn lacks(changes: &[(Clock, Change)]) -> Option<Lacking> {
     (!changes.iter().all(can)).then(|| Lacking { family: Family::Clocks, needs: needs.into(), why: why.into() })
 }
 
-/// The clocks of the kernel that this runs on.
+/// The clocks of the running kernel.
 pub struct KernelClocks(Mutex<Told>);
 
 struct Told {
-    /// How far each clock is ahead of the raw one when it is true, in nanoseconds.
+    /// Each clock's unskewed offset from the raw clock, in nanoseconds.
     zero: [i64; 3],
-    /// For whom they are skewed, if they are.
+    /// The process on whose behalf the clocks are skewed, if any.
     skewed: Option<ProcessId>,
-    /// How fast they were told to run.
+    /// The configured rate error, in parts per million.
     ppm: f64,
 }
 
 impl KernelClocks {
-    /// Those of this kernel, if they are ours.
+    /// Returns the clocks if the kernel was booted with [`KERNEL_CLOCKS_PARAMETER`].
     pub fn here() -> Option<KernelClocks> {
         let booted = std::fs::read_to_string("/proc/cmdline").ok()?;
         let told = || Told { zero: Clock::ALL.map(|clock| against_raw(clock).1), skewed: None, ppm: 0.0 };
         booted.split_whitespace().any(|word| word == KERNEL_CLOCKS_PARAMETER).then(|| KernelClocks(Mutex::new(told())))
     }
 
-    /// Makes them true if the process for which they were skewed has ended, as if they had been its own: what is still in
-    /// force is done again for the next.
+    /// Resets the clocks if the process for which they were skewed has exited, as per-process clocks would be. Active
+    /// faults are reapplied to its successor.
     pub(crate) fn outlive_nobody(&self, lives: impl Fn(ProcessId) -> bool) -> Result<(), Error> {
         let mut told = lock(&self.0);
         if told.skewed.is_none_or(lives) { Ok(()) } else { told.reset() }
@@ -74,7 +74,8 @@ impl Told {
         jump(self.zero[Clock::Realtime as usize] - against_raw(Clock::Realtime).1)
     }
 
-    /// A tick of 10,000 µs is made longer by whole ones, of 100 ppm each; the rest is said in 65,536ths of one.
+    /// Sets the rate. Each microsecond added to the 10,000 µs tick gives 100 ppm; the remainder is a frequency offset
+    /// in units of 1/65,536 ppm.
     fn rate(&mut self, ppm: f64) -> Result<(), Error> {
         let longer = (ppm / 100.0).round();
         self.ppm = ppm;
@@ -94,7 +95,7 @@ fn jump(by: i64) -> Result<(), Error> {
 
 #[expect(unsafe_code, reason = "nix has no adjtimex")]
 fn adjust(fill: impl FnOnce(&mut libc::timex)) -> Result<(), Error> {
-    // SAFETY: it is nothing but numbers.
+    // SAFETY: `timex` contains only integers, so all zeroes is valid.
     let mut asked: libc::timex = unsafe { std::mem::zeroed() };
     fill(&mut asked);
     // SAFETY: the kernel reads and writes this one structure.
@@ -102,7 +103,7 @@ fn adjust(fill: impl FnOnce(&mut libc::timex)) -> Result<(), Error> {
     done.map(drop).map_err(|e| Error::failed(format!("the kernel doesn't change its clocks so: {e}")))
 }
 
-/// The raw time, and how far a clock is ahead of it: by the quickest of some tries.
+/// The raw time and a clock's offset from it, taken from the fastest of several samples.
 fn against_raw(clock: Clock) -> (i64, i64) {
     const TRIES: usize = 32;
     let now = |id: ClockId| id.now().map_or(0, |time| time.num_nanoseconds());
@@ -121,7 +122,7 @@ impl Clocks for KernelClocks {
         }
         let mut told = lock(&self.0);
         told.skewed = Some(process);
-        // The others run with the wall clock, and can't be set.
+        // The other clocks follow the wall clock's rate, and cannot be set.
         changes.iter().filter(|(clock, _)| *clock == Clock::Realtime).try_for_each(|(_, change)| match *change {
             Change::Jump(by) => jump(by),
             Change::Rate(ppm) => told.rate(ppm),

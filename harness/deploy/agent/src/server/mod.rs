@@ -1,7 +1,7 @@
-//! The agent: makes one host where it is, does to it what it is asked, and carries its frames.
+//! The agent creates one host, executes the controller's requests on it, and tunnels its frames.
 //!
-//! It is two processes, as every user of a sandbox is: one outside, which waits, and one inside, which works and with
-//! which everything ends that it has made.
+//! Like every sandbox user, it consists of two processes. The outer one only waits. The inner one does the work, and
+//! everything that it created ends with it.
 
 mod cgroup;
 mod entry;

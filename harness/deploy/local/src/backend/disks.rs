@@ -1,4 +1,4 @@
-//! Disks as FUSE file systems, and the system calls that show what is wrong with them.
+//! FUSE-backed disks, and the system calls that verify their faults.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -14,7 +14,7 @@ use duress_deploy_api::Error;
 use duress_deploy_api::disks::{Calls, Conditions, Counters, Disk, Disks, Flip, Loss, LossReport, Model, PowerCut};
 use duress_disk::{OWN_PREFIX, apart};
 
-/// The bytes that a probe writes over each other.
+/// The number of bytes that a probe overwrites.
 const PROBE: usize = 512;
 
 /// The disk of each host. Like the mounts themselves, this belongs to the whole process.
@@ -32,7 +32,7 @@ pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T 
     spawned
 }
 
-/// Those of this machine, whatever the host.
+/// Mounts disks on this machine, for any host.
 pub(crate) struct Mounts;
 
 impl Disks for Mounts {
@@ -55,7 +55,7 @@ impl Mounted {
         self.0.directory().join(own_name())
     }
 
-    /// Makes that file, before anything is wrong, unless it has outlasted a power loss of the whole host.
+    /// Creates the probe file before any fault is active, unless it survives from before a reboot.
     fn prepare(&self) -> io::Result<()> {
         apart(|| {
             if self.own_file().exists() {
@@ -126,7 +126,7 @@ impl Disk for Mounted {
         let _alone = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         apart(|| {
             let Ok(file) = OpenOptions::new().write(true).open(self.own_file()) else { return };
-            // What can't be written or synced now is a fault's doing, and not what is looked for here.
+            // Errors here come from active faults, and are not what the canary tests.
             let _ = file.write_all_at(&fresh(), 0).and_then(|()| file.sync_data());
             let _ = file.write_all_at(&fresh(), 0);
         });
@@ -177,11 +177,11 @@ impl Disk for Mounted {
     }
 }
 
-/// How long the quickest call took.
+/// Tracks the latency of the fastest call.
 struct Timer(Duration);
 
 impl Timer {
-    /// The number of a call's error, if it has one.
+    /// Times a call, and converts its error to an errno.
     fn time(&mut self, call: impl FnOnce() -> io::Result<()>) -> Result<(), i32> {
         let began = Instant::now();
         let result = call();

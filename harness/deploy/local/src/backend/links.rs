@@ -1,4 +1,4 @@
-//! Links as the fabric's.
+//! Implements link faults with the fabric.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use duress_deploy_api::links::{Connection, Counters, Link, Links, Probed, Rule, 
 
 use super::Here;
 
-/// How long a connection may take to be made.
+/// The timeout for opening a probe connection.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How long data, or a reset, may take to arrive.
 const ANSWER: Duration = Duration::from_millis(500);
@@ -83,7 +83,7 @@ impl Links for Here {
     }
 }
 
-/// A connection over a link: its ends at the sender and at the receiver.
+/// Both ends of a TCP connection over a link.
 struct Made {
     link: Link,
     near: TcpStream,
@@ -93,7 +93,7 @@ struct Made {
 impl Connection for Made {
     fn see_reset(mut self: Box<Self>) -> Result<(), Error> {
         let Made { link: (from, to), near, far } = &mut *self;
-        // If it has been reset already, the reading says so too.
+        // If the connection is already reset, the read reports that too.
         let _ = near.write_all(b"is anybody there?");
         for (host, stream) in [(&*from, near), (&*to, far)] {
             let found = match stream.read(&mut [0; 64]) {

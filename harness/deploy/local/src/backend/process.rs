@@ -1,4 +1,4 @@
-//! Processes, and what is done to them.
+//! Implements the process trait for local processes.
 
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 
 use crate::Process;
 
-/// How long a connection is waited for, to be made and to be taken in.
+/// How long to wait for a connection to be established, and to be accepted.
 const KNOCK_PATIENCE: Duration = Duration::from_millis(100);
 
 impl duress_deploy_api::Process for Process {
@@ -84,7 +84,7 @@ impl duress_deploy_api::Process for Process {
         let connect = || TcpStream::connect_timeout(&address.into(), KNOCK_PATIENCE);
         let knock = || (0..often).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();
         let connections = self.namespace().run(knock)?.map_err(Error::failed)?;
-        // What is taken in is so at once, or not before others are closed.
+        // A connection is accepted either promptly or not until others are closed.
         let deadline = Instant::now() + KNOCK_PATIENCE;
         let mut taken = 0;
         while taken < u64::from(often) && Instant::now() < deadline {

@@ -1,5 +1,4 @@
-//! One host of a run whose other hosts are on other machines: with an interface whose frames are carried to the fabric, or
-//! on the network that its machine is on.
+//! The single host that an agent manages. It either tunnels its frames to the fabric or uses its machine's network.
 
 use std::net::Ipv4Addr;
 use std::sync::{Mutex, PoisonError};
@@ -15,39 +14,39 @@ use super::process::Process;
 use super::spawn::Spawner;
 use crate::DeployError;
 
-/// A host of a run, as an outpost needs to know it.
+/// An agent's view of one host of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Neighbour {
-    /// Its name, and others by which it is found.
+    /// The host's name, followed by its aliases.
     pub names: Vec<String>,
-    /// Whether it is elsewhere as seen from the fabric.
+    /// Whether the host is on a different machine from the fabric.
     pub elsewhere: bool,
 }
 
-/// A host of a run that is on another machine than the harness.
+/// A host that runs under an agent, away from the controller.
 #[derive(Debug)]
 pub struct Outpost {
     name: String,
     namespace: HostNamespace,
     spawner: Spawner,
     place: usize,
-    /// None on its machine's own network.
+    /// `None` if the host uses its machine's network.
     wire: Option<Wire>,
-    /// All hosts of the run, in order: their names with spaces between them, and the addresses that they have.
+    /// The space-separated names and the address of every host, in host order.
     all: Mutex<Vec<(String, Ipv4Addr)>>,
     names: Mutex<Option<Names>>,
 }
 
 impl Outpost {
-    /// Makes the host that has this place among all. Call it where [`Local::new`](super::Local::new) could be called, in a
-    /// sandbox that was entered with this network. If that is the machine's own, nobody knows the hosts' addresses before they
-    /// have [`moved`](Self::moved) there.
+    /// Creates the host at `index` in `all`. The preconditions are those of [`Local::new`](super::Local::new), and the
+    /// sandbox must have been entered with `network`. On the machine's own network, addresses are unknown until they
+    /// are [set](Self::moved).
     ///
     /// # Errors
     /// If the kernel refuses a namespace, an interface or a packet socket.
     ///
     /// # Panics
-    /// If there is no such place, or the host there has no name.
+    /// If `index` is out of range, or that host has no name.
     pub fn new(place: usize, all: &[Neighbour], network: Network) -> Result<Outpost, DeployError> {
         let elsewhere: Vec<bool> = all.iter().map(|host| host.elsewhere).collect();
         let name = all[place].names[0].clone();
@@ -66,15 +65,15 @@ impl Outpost {
         Ok(Outpost { name, namespace, spawner, place, wire, all: Mutex::new(all), names: Mutex::new(names.ok()) })
     }
 
-    /// Where its frames go in and out, if somebody carries them.
+    /// The host's tunnel endpoint, if it is on the overlay network.
     pub fn wire(&self) -> Option<&Wire> {
         self.wire.as_ref()
     }
 
-    /// Starts a process on it, as [`Local::spawn`](super::Local::spawn) does.
+    /// Starts a process on the host.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Local::spawn`](super::Local::spawn).
     pub fn spawn(&self, spec: ProcessSpec) -> Result<Process, DeployError> {
         self.spawner.spawn(&self.name, &self.namespace, spec)
     }
@@ -84,14 +83,14 @@ impl Outpost {
         &self.spawner.clocks
     }
 
-    /// A host of the run, this one or another, has a new address.
+    /// Records a new address for this or another host.
     ///
     /// # Errors
-    /// If the kernel refuses it.
+    /// If the kernel refuses the change.
     pub fn moved(&self, place: usize, address: Ipv4Addr) -> Result<(), DeployError> {
         let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(moved) = all.get_mut(place) else { return Ok(()) };
-        let old = std::mem::replace(&mut moved.1, address);
+        let Some(entry) = all.get_mut(place) else { return Ok(()) };
+        let old = std::mem::replace(&mut entry.1, address);
         if self.wire.is_some() {
             let others = all.iter().enumerate().filter(|(other, _)| *other != self.place);
             let neighbours: Vec<_> = others.map(|(other, (_, address))| (*address, hosts::mac(other, 0))).collect();

@@ -1,5 +1,4 @@
-//! The hosts' names, for programs that look each other or themselves up by them: `/etc/hosts`, as every
-//! process of the sandbox sees it. Outside nothing changes: the sandbox has mounts of its own.
+//! Replaces `/etc/hosts` in the sandbox's mount namespace, so that programs can resolve host names.
 
 use std::env;
 use std::fmt::Write as _;
@@ -14,18 +13,18 @@ use nix::mount::{MsFlags, mount};
 
 const FILE: &str = "/etc/hosts";
 
-/// The file that lies over `/etc/hosts`. It has no name of its own any more.
+/// The unlinked file that is bind-mounted over `/etc/hosts`.
 #[derive(Debug)]
 pub(super) struct Names(File);
 
 impl Names {
-    /// Lays a file with all hosts over `/etc/hosts`.
+    /// Mounts a file with these entries over `/etc/hosts`.
     ///
     /// # Errors
-    /// If it can't be made or mounted; then names can't be looked up, and nothing is left.
+    /// If the file cannot be created or mounted. Nothing is left behind.
     pub(super) fn publish<'h>(hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<Names> {
-        // Only what has a name can be mounted. The sandbox has shared memory of its own, so that name is not left
-        // behind by a kill before it is removed.
+        // A bind mount needs a path. Prefer the sandbox's private /dev/shm, so that a kill before the unlink leaks
+        // nothing.
         let (path, file) = create(Path::new("/dev/shm")).or_else(|_| create(&env::temp_dir()))?;
         let mut names = Names(file);
         let nothing = None::<&str>;
@@ -35,11 +34,11 @@ impl Names {
         mounted.map(|()| names)
     }
 
-    /// Writes the names with the addresses that the hosts have now.
+    /// Replaces the file's entries.
     pub(super) fn write<'h>(&mut self, hosts: impl Iterator<Item = (Ipv4Addr, &'h str)>) -> io::Result<()> {
         let mut text = String::from("127.0.0.1 localhost\n");
         for (address, name) in hosts {
-            // Strings take everything.
+            // Writing to a `String` cannot fail.
             let _ = writeln!(text, "{address} {name}");
         }
         self.0.rewind()?;
@@ -48,11 +47,11 @@ impl Names {
     }
 }
 
-/// A new file in a folder. Process numbers repeat from sandbox to sandbox, times hardly do.
+/// Creates a uniquely named file. The name includes the time because PIDs repeat across sandboxes.
 fn create(folder: &Path) -> io::Result<(PathBuf, File)> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let path = folder.join(format!("duress-hosts-{}-{}", process::id(), now.as_nanos()));
-    // Nobody else's file is ever written to.
+    // Never write to an existing file.
     let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
     Ok((path, file))
 }

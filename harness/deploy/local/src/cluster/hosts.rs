@@ -1,4 +1,4 @@
-//! Hosts as network namespaces: making them, entering them, wiring them to the switch's side.
+//! Creates and enters the hosts' network namespaces, and connects them to the switch.
 
 use std::fs::File;
 use std::io;
@@ -14,28 +14,28 @@ use nix::sched::{CloneFlags, setns, unshare};
 use crate::netlink::{Batch, FIRST_INDEX, Mac, VethEnd};
 use crate::{DeployError, advice};
 
-/// Addresses are 10.86.0.(place + 1) and, of hosts that move, 10.86.1.(place + 1) and so on, so that
-/// this many fit.
+/// The limit follows from the addresses: a host starts at 10.86.0.(index + 1), and renumbering increments the third
+/// octet.
 const MOST_HOSTS: usize = 250;
 /// The longest label of a domain name (RFC 1035, section 2.3.4).
 const LONGEST_NAME: usize = 63;
 /// The interface of every host.
 pub(super) const INTERFACE: &str = "eth0";
-/// Its index in the host's namespace.
+/// The interface's index in the host's namespace.
 const INTERFACE_INDEX: u32 = FIRST_INDEX;
-/// Hosts share one Ethernet segment, with those that stand in for others.
+/// The prefix length that puts hosts and proxies on one Ethernet segment.
 const PREFIX: u8 = 15;
 
 /// A handle on a host's network namespace.
 #[derive(Clone, Debug)]
 pub struct HostNamespace {
     host: Arc<str>,
-    /// None for the one that this program is in.
+    /// `None` for this process's own namespace.
     descriptor: Option<Arc<OwnedFd>>,
 }
 
 impl HostNamespace {
-    /// That of a host whose network is the one that this program is on.
+    /// A handle for a host that shares this process's network namespace.
     pub(super) fn here(host: &str) -> HostNamespace {
         HostNamespace { host: host.into(), descriptor: None }
     }
@@ -45,8 +45,7 @@ impl HostNamespace {
         self.descriptor.as_deref().map(OwnedFd::as_fd)
     }
 
-    /// Moves the calling thread into the host, for good: sockets it makes from now on are the
-    /// host's. Other threads of the program stay where they are.
+    /// Permanently moves the calling thread into the namespace. Other threads are unaffected.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -81,7 +80,7 @@ impl HostNamespace {
 pub(super) struct Host {
     pub(super) name: String,
     address: Mutex<Ipv4Addr>,
-    /// Where it only stands in for a host elsewhere, the address at which it can be reached itself.
+    /// The proxy's own address, if this is the proxy of a remote host.
     stand_in: Option<Ipv4Addr>,
     pub(super) mac: Mac,
     /// The switch's end of its veth pair, in the sandbox's network namespace.
@@ -90,7 +89,7 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// Its address on the fabric.
+    /// The host's address on the fabric.
     pub(super) fn address(&self) -> Ipv4Addr {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,7 +100,7 @@ impl Host {
     }
 }
 
-/// Gives the host at this place its next address instead of the one it has.
+/// Moves the host at `index` to its next address.
 pub(super) fn renumber(hosts: &[Host], place: usize) -> Result<Ipv4Addr, DeployError> {
     let host = &hosts[place];
     let old = host.address();
@@ -120,8 +119,8 @@ pub(super) fn renumber(hosts: &[Host], place: usize) -> Result<Ipv4Addr, DeployE
     Ok(new)
 }
 
-/// Gives the host whose network namespace the calling thread is in another address. Its interface loses its
-/// neighbours with the old one, so they are told again.
+/// Changes the address in the calling thread's network namespace. Removing the old address flushes the ARP entries, so
+/// they are added again.
 pub(super) fn readdress(old: Ipv4Addr, new: Ipv4Addr, neighbours: Vec<(Ipv4Addr, Mac)>) -> Result<(), DeployError> {
     let mut batch = Batch::default();
     batch.remove_address(INTERFACE_INDEX, old, PREFIX);
@@ -130,15 +129,15 @@ pub(super) fn readdress(old: Ipv4Addr, new: Ipv4Addr, neighbours: Vec<(Ipv4Addr,
     batch.send()
 }
 
-/// Tells the host whose network namespace the calling thread is in how another one is reached.
+/// Adds a static ARP entry for a host in the calling thread's network namespace.
 pub(super) fn introduce(place: usize, address: Ipv4Addr) -> Result<(), DeployError> {
     let mut batch = Batch::default();
     batch.add_neighbour(INTERFACE_INDEX, address, mac(place, 0));
     batch.send()
 }
 
-/// Makes all hosts, in order. Of those that are elsewhere it makes what stands in for them here: their place on the
-/// fabric, with an address of its own, so that probes can be sent from there and to there.
+/// Creates all hosts, in order. A remote host gets a proxy: a port on the fabric with its own address, which sends and
+/// receives probes.
 pub(super) fn make_all(specs: &[HostSpec], elsewhere: &[bool]) -> Result<Vec<Host>, DeployError> {
     check(specs)?;
     let switch = own_namespace().map_err(|e| DeployError::kernel("open the sandbox's network namespace", e))?;
@@ -154,7 +153,7 @@ pub(super) fn make_all(specs: &[HostSpec], elsewhere: &[bool]) -> Result<Vec<Hos
     Ok(hosts)
 }
 
-/// Makes one host of several, whose place on the fabric is on another machine.
+/// Creates a single host whose fabric is on another machine.
 pub(super) fn make_one(name: &str, place: usize, elsewhere: &[bool]) -> Result<Host, DeployError> {
     let switch = own_namespace().map_err(|e| DeployError::kernel("open the sandbox's network namespace", e))?;
     let host = make(name, place, elsewhere, false, &switch)?;
@@ -186,19 +185,19 @@ pub(super) fn address(place: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 86, 0, place as u8 + 1)
 }
 
-/// The network of those who stand in for hosts elsewhere.
+/// The address prefix of proxies.
 const STAND_INS: [u8; 2] = [10, 87];
 
 fn stand_in(place: usize) -> Ipv4Addr {
     Ipv4Addr::new(STAND_INS[0], STAND_INS[1], 0, place as u8 + 1)
 }
 
-/// Whether an address is that of a host's stand-in, so that what is sent there goes no further.
+/// Whether an address belongs to a proxy. Frames sent to it are not tunnelled.
 pub fn is_stand_in(address: Ipv4Addr) -> bool {
     address.octets().starts_with(&STAND_INS)
 }
 
-/// A locally administered address. `side` tells the host's end (0) from the switch's (1).
+/// A locally administered MAC address. `side` is 0 for the host's end and 1 for the switch's.
 pub(super) fn mac(place: usize, side: u8) -> Mac {
     [0x02, 0x64, 0x75, 0x72, side, place as u8 + 1]
 }
@@ -210,7 +209,7 @@ fn port_index(place: usize) -> u32 {
 
 fn make(name: &str, place: usize, elsewhere: &[bool], stands_in: bool, switch: &File) -> Result<Host, DeployError> {
     let port = format!("p{place}");
-    // A new network namespace is made by a thread leaving for it, so it takes a thread.
+    // `unshare` moves the calling thread into the new namespace, so use a temporary thread.
     let descriptor = thread::scope(|scope| {
         thread::Builder::new()
             .name(format!("make {name}"))
@@ -263,8 +262,8 @@ fn own_namespace() -> io::Result<File> {
     File::open("/proc/thread-self/ns/net")
 }
 
-/// Turns IPv4 forwarding off in the calling thread's network namespace, which inherits the setting of the machine.
-/// The stand-in for a remote node sees that node's packets, and as a router it would answer them with ICMP errors.
+/// Disables IPv4 forwarding in the calling thread's network namespace, which inherits the machine's setting. A proxy
+/// sees its remote node's packets, and as a router it would answer them with ICMP errors.
 fn switch_off_forwarding() -> Result<(), DeployError> {
     const PATH: &str = "/proc/sys/net/ipv4/ip_forward";
     if std::fs::read_to_string(PATH).is_ok_and(|setting| setting.trim() != "0") {
@@ -273,8 +272,8 @@ fn switch_off_forwarding() -> Result<(), DeployError> {
     Ok(())
 }
 
-/// Turns IPv6 off in the calling thread's network namespace, for the interfaces there are and
-/// those to come: its neighbour discovery would chatter on links that are meant to be silent.
+/// Disables IPv6 for current and future interfaces in the calling thread's network namespace, because neighbour
+/// discovery would add traffic to the links.
 pub(crate) fn switch_off_ipv6() -> Result<(), DeployError> {
     for which in ["all", "default"] {
         let path = format!("/proc/sys/net/ipv6/conf/{which}/disable_ipv6");

@@ -1,7 +1,6 @@
-//! What a process may have: reading how much it uses, and limiting it while it runs.
+//! Reads the resource usage of a running process, and sets its limits.
 //!
-//! Only the soft limits are set, which the kernel enforces and a process of the same user may
-//! raise again to the hard ones; that is how they can be given back without privileges.
+//! Only soft limits are changed, so that they can be restored without privileges.
 #![expect(unsafe_code, reason = "no safe wrapper sets the limits of another process")]
 
 use std::collections::BTreeSet;
@@ -20,7 +19,7 @@ fn number(resource: Resource) -> libc::__rlimit_resource_t {
     }
 }
 
-/// How much a process uses at the moment.
+/// A process's current usage of a resource.
 pub(super) fn used(pid: u32, resource: Resource) -> io::Result<u64> {
     match resource {
         Resource::Memory => data_size(pid),
@@ -28,7 +27,7 @@ pub(super) fn used(pid: u32, resource: Resource) -> io::Result<u64> {
     }
 }
 
-/// The limit with which a process may have so much more than now.
+/// The limit that leaves `spare` above the current usage.
 pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result<u64> {
     match resource {
         Resource::Memory => Ok(data_size(pid)?.saturating_add(spare)),
@@ -45,7 +44,7 @@ pub(super) fn with_spare(pid: u32, resource: Resource, spare: u64) -> io::Result
     }
 }
 
-/// Sets the soft limit, but not above the hard one; returns what it was.
+/// Sets the soft limit, capped at the hard limit, and returns the previous value.
 pub(super) fn set(pid: u32, resource: Resource, limit: u64) -> io::Result<u64> {
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit; a null pointer means that nothing is set.
@@ -98,7 +97,7 @@ mod tests {
             let used = used(own, resource).expect("/proc");
             let limit = in_force(own, resource).expect("/proc");
             assert!(0 < used && used <= limit, "{resource:?}: {used} of {limit}");
-            // Setting what is set changes nothing.
+            // Setting the current limit changes nothing.
             assert_eq!(set(own, resource, limit).expect("prlimit"), limit);
             assert_eq!(in_force(own, resource).expect("/proc"), limit);
         }

@@ -25,10 +25,9 @@ use super::procfs;
 use crate::DeployError;
 use crate::pidfd::PidFd;
 
-/// How long a process may take to stop, go on or die. Waiting for a slow disk is the one thing
-/// that can hold it up.
+/// How long a process may take to stop, resume or die. Only a slow disk can delay that.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long what a process leaves behind may take to die.
+/// How long a process's descendants may take to die.
 const LEFTOVERS: Duration = Duration::from_secs(1);
 
 /// A process on a host. Dropping it kills it.
@@ -43,19 +42,19 @@ pub struct Process {
     clock: Option<Arc<HostClock>>,
 }
 
-/// By what it is known, and stopped.
+/// The identity of a process and the means to signal it, shared with the throttling thread.
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) host: String,
     pid: u32,
     handle: PidFd,
-    /// Whatever it has started, in whatever groups and sessions.
+    /// All descendants, regardless of process group or session.
     family: Family,
-    /// Held while it is stopped or let go on.
+    /// Whether the process is paused. The lock serializes SIGSTOP and SIGCONT.
     paused: Mutex<bool>,
 }
 
-/// What becomes of it.
+/// The mutable state of a child process.
 #[derive(Debug)]
 struct State {
     child: Child,
@@ -97,10 +96,10 @@ impl Process {
 }
 
 impl Held {
-    /// To it and to all that it has started.
+    /// Signals the process and all its descendants.
     fn signal(&self, signal: Signal) -> Result<(), DeployError> {
         match self.handle.send(signal) {
-            // Not reaped yet, or only just: its number is no other group's.
+            // The process was still unreaped, so its PID cannot name another process group.
             Ok(()) => {
                 let _ = killpg(Pid::from_raw(self.pid as i32), signal);
                 self.family.signal(signal);
@@ -111,8 +110,8 @@ impl Held {
         }
     }
 
-    /// Kills what it leaves behind, and waits a moment until that is gone: its next life may need the
-    /// ports, or the locks on its files.
+    /// Kills the descendants and waits briefly for them to exit, because the next incarnation may need their ports or
+    /// file locks.
     fn sweep(&self) {
         let deadline = Instant::now() + LEFTOVERS;
         while self.family.signal(Signal::SIGKILL) > 0 && Instant::now() < deadline {
@@ -120,8 +119,7 @@ impl Held {
         }
     }
 
-    /// Stops it or lets it go on for a moment, as one does again and again to slow it down; one
-    /// that is [paused](Process::pause) stays so. Doesn't wait for the effect.
+    /// Stops or resumes the process for throttling, without waiting. A [paused](Process::pause) process stays paused.
     pub(super) fn doze(&self, asleep: bool) -> Result<(), DeployError> {
         let paused = lock(&self.paused);
         if *paused {
@@ -137,7 +135,7 @@ impl Process {
         self.held.pid
     }
 
-    /// The host it runs on.
+    /// The name of the process's host.
     pub fn host(&self) -> &str {
         &self.held.host
     }
@@ -147,16 +145,15 @@ impl Process {
         &self.namespace
     }
 
-    /// This side of the control channel, once. It is in blocking mode.
+    /// Takes the local end of the control channel, a blocking stream.
     pub fn take_control(&self) -> Option<UnixStream> {
         lock(&self.control).take()
     }
 
-    /// Kills it (SIGKILL) and waits until it is gone, every thread of it. Killing what has ended
-    /// already does nothing.
+    /// Sends SIGKILL and waits for all threads to exit. Does nothing if the process has already exited.
     ///
     /// # Errors
-    /// If it isn't gone after 10 s, or the kernel refuses.
+    /// If the process is still alive after 10 s, or the kernel refuses.
     pub fn kill(&self) -> Result<(), DeployError> {
         if lock(&self.state).ended.is_some() {
             return Ok(());
@@ -168,7 +165,7 @@ impl Process {
         }
     }
 
-    /// Sends it, and nobody else, a signal. One that has ended already gets none.
+    /// Signals the process but not its descendants. Does nothing if it has exited.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -179,18 +176,18 @@ impl Process {
         }
     }
 
-    /// Stops it (SIGSTOP) and returns when /proc shows every thread of it stopped.
+    /// Sends SIGSTOP and waits until /proc shows all threads as stopped.
     ///
     /// # Errors
-    /// If it isn't stopped after 10 s (perhaps because it has ended), or the kernel refuses.
+    /// If the process has exited or is not stopped after 10 s, or the kernel refuses.
     pub fn pause(&self) -> Result<(), DeployError> {
         self.set_paused(true)
     }
 
-    /// Lets it go on (SIGCONT) and returns when /proc shows it doing so.
+    /// Sends SIGCONT and waits until /proc shows the process as running.
     ///
     /// # Errors
-    /// If it doesn't run after 10 s (perhaps because it has ended), or the kernel refuses.
+    /// If the process has exited or is not running after 10 s, or the kernel refuses.
     pub fn resume(&self) -> Result<(), DeployError> {
         self.set_paused(false)
     }
@@ -200,15 +197,14 @@ impl Process {
             true => (Signal::SIGSTOP, ProcessState::Stopped),
             false => (Signal::SIGCONT, ProcessState::Running),
         };
-        // Whoever slows it must not interfere before the effect is seen.
+        // Hold the lock so that the throttling thread cannot interfere before the state is confirmed.
         let mut paused = lock(&self.held.paused);
         *paused = pause;
         self.held.signal(signal)?;
         self.until(wanted)
     }
 
-    /// Stops it or lets it go on for a moment, as one does again and again to slow it down; one
-    /// that is [paused](Process::pause) stays so. Doesn't wait for the effect.
+    /// Stops or resumes the process for throttling, without waiting. A [paused](Process::pause) process stays paused.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -216,47 +212,47 @@ impl Process {
         self.held.doze(asleep)
     }
 
-    /// How much of something it has now.
+    /// The current usage of a resource.
     ///
     /// # Errors
-    /// If it has ended, or /proc can't be read.
+    /// If the process has exited, or /proc cannot be read.
     pub fn used(&self, resource: Resource) -> Result<u64, DeployError> {
         let used = self.alive(|_, pid| limits::used(pid, resource));
         used.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
     }
 
-    /// Where its TCP sockets listen, and those of what it has started, in the order of the addresses.
+    /// The sorted TCP listening addresses of the process and its descendants.
     ///
     /// # Errors
-    /// If it has ended, or /proc can't be read.
+    /// If the process has exited, or /proc cannot be read.
     pub fn listening(&self) -> Result<Vec<SocketAddrV4>, DeployError> {
         let found = self.alive(|_, _| procfs::listening(&self.held.family.all()));
         found.map_err(|e| DeployError::kernel(format!("read the sockets of process {}", self.pid()), e))
     }
 
-    /// The limit in force on what it may have, as the kernel tells it; the largest number for none.
+    /// The active limit of a resource, or `u64::MAX` if unlimited.
     ///
     /// # Errors
-    /// If it has ended, or /proc can't be read.
+    /// If the process has exited, or /proc cannot be read.
     pub fn limit(&self, resource: Resource) -> Result<u64, DeployError> {
         let limit = self.alive(|_, pid| limits::in_force(pid, resource));
         limit.map_err(|e| DeployError::kernel(format!("read the limits of process {}", self.pid()), e))
     }
 
-    /// The limit with which it may have so much more than it has now.
+    /// Computes the limit that leaves `spare` above the current usage.
     ///
     /// # Errors
-    /// If it has ended, or /proc can't be read.
+    /// If the process has exited, or /proc cannot be read.
     pub fn limit_with_spare(&self, resource: Resource, spare: u64) -> Result<u64, DeployError> {
         let limit = self.alive(|_, pid| limits::with_spare(pid, resource, spare));
         limit.map_err(|e| DeployError::kernel(format!("read what process {} uses", self.pid()), e))
     }
 
-    /// Limits what it may have; `None` gives back what it had at first. It is the soft limit: a
-    /// program that raises its own limits gets around it.
+    /// Sets the soft limit of a resource; `None` restores the original. A program can bypass this by raising its own
+    /// limit.
     ///
     /// # Errors
-    /// If it has ended, or the kernel refuses.
+    /// If the process has exited, or the kernel refuses.
     pub fn set_limit(&self, resource: Resource, limit: Option<u64>) -> Result<(), DeployError> {
         let set = self.alive(|state, pid| {
             let Some(limit) = limit.or_else(|| state.limits_before.get(&resource).copied()) else { return Ok(()) };
@@ -267,37 +263,37 @@ impl Process {
         set.map_err(|e| DeployError::kernel(format!("limit process {}", self.pid()), e))
     }
 
-    /// Does something to it while its number is certainly its own.
+    /// Calls `f` while the process is unreaped, so that its PID cannot be reused.
     fn alive<T>(&self, f: impl FnOnce(&mut State, u32) -> io::Result<T>) -> io::Result<T> {
         let mut state = lock(&self.state);
         if state.ended.is_some() { Err(io::ErrorKind::NotFound.into()) } else { f(&mut state, self.pid()) }
     }
 
-    /// What it is doing, as /proc has it now.
+    /// The current state according to /proc.
     pub fn state(&self) -> ProcessState {
         let state = lock(&self.state);
         if state.ended.is_some() {
             return ProcessState::Gone;
         }
-        // Not reaped yet, so the number is still this process's.
+        // The process is unreaped, so the PID still refers to it.
         procfs::state(self.pid(), self.clock.as_deref()).unwrap_or_else(|e| {
             tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "can't read the state of a process");
             ProcessState::Unknown
         })
     }
 
-    /// Its exit status, if it has ended.
+    /// The exit status, if the process has exited.
     ///
     /// # Errors
-    /// If the kernel refuses to tell.
+    /// If waiting fails.
     pub fn try_wait(&self) -> Result<Option<ExitStatus>, DeployError> {
         self.wait(Duration::ZERO)
     }
 
-    /// Waits for its end; none if it has not ended `within` that time.
+    /// Waits for the process to exit. Returns `None` on timeout.
     ///
     /// # Errors
-    /// If the kernel refuses to tell.
+    /// If waiting fails.
     pub fn wait(&self, within: Duration) -> Result<Option<ExitStatus>, DeployError> {
         if let Some(ended) = lock(&self.state).ended {
             return Ok(Some(ended.status));
@@ -307,11 +303,11 @@ impl Process {
             return Ok(None);
         }
         let mut state = lock(&self.state);
-        // Somebody else may have waited as well.
+        // Another thread may have reaped it meanwhile.
         if let Some(ended) = state.ended {
             return Ok(Some(ended.status));
         }
-        // The clock goes with the process, so it is read before reaping.
+        // Reaping destroys the CPU clock, so read it first.
         let cpu_time = procfs::cpu_time(self.pid()).unwrap_or_default();
         let status = state.child.wait().map_err(failed)?;
         self.held.sweep();
@@ -319,8 +315,8 @@ impl Process {
         Ok(Some(status))
     }
 
-    /// CPU time it has used so far, user and system, all threads; in the end, all it ever used.
-    /// Children it started itself don't count. Zero should the kernel refuse to tell.
+    /// The user and system CPU time of all threads so far, or the final total after exit. Excludes children. Zero if it
+    /// cannot be read.
     pub fn cpu_time(&self) -> Duration {
         match lock(&self.state).ended {
             Some(ended) => ended.cpu_time,
@@ -328,8 +324,7 @@ impl Process {
         }
     }
 
-    /// Waits until /proc shows the wanted state. There is no event to wait for that covers every
-    /// thread, so it looks again and again, ever more slowly.
+    /// Polls /proc with exponential backoff until it shows `wanted`. No event covers all threads.
     fn until(&self, wanted: ProcessState) -> Result<(), DeployError> {
         let deadline = Instant::now() + PATIENCE;
         let mut pause = Duration::from_micros(20);

@@ -1,4 +1,4 @@
-//! What the kernel says of a process: its state and its use of CPU time.
+//! Reads a process's state, listening sockets and CPU time from the kernel.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,9 +14,9 @@ use nix::unistd::Pid;
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromBufReadSI};
 
-/// The state of an unreaped child, by /proc. All its threads are looked at: the process's own line
-/// shows only the first, and the others may run on for a moment after a SIGSTOP. `clock` is the
-/// clock whose supervisor traces the process, if any.
+/// The state of an unreaped child according to /proc. Every thread is checked, because the process's `stat` covers only
+/// the first and others may run briefly after SIGSTOP. `clock` is the clock whose supervisor traces the process, if
+/// any.
 pub(super) fn state(pid: u32, clock: Option<&HostClock>) -> io::Result<ProcessState> {
     let tasks = match fs::read_dir(format!("/proc/{pid}/task")) {
         Ok(tasks) => tasks,
@@ -61,7 +61,7 @@ fn state_letter(stat: &[u8]) -> io::Result<u8> {
         .ok_or_else(|| io::Error::other(format!("not a stat line: {:?}", String::from_utf8_lossy(stat))))
 }
 
-/// Where TCP sockets of these processes listen, which are on one network, in the order of the addresses.
+/// The sorted TCP listening addresses of these processes, which must share a network namespace.
 pub(super) fn listening(pids: &[u32]) -> io::Result<Vec<SocketAddrV4>> {
     let Some(first) = pids.first() else { return Ok(Vec::new()) };
     let table = fs::read_to_string(format!("/proc/{first}/net/tcp"))?;
@@ -74,7 +74,7 @@ pub(super) fn listening(pids: &[u32]) -> io::Result<Vec<SocketAddrV4>> {
     };
     let TcpNetEntries(sockets) = TcpNetEntries::from_buf_read(table.as_bytes(), &system).map_err(io::Error::other)?;
     let open = |pid: &u32| fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    // Others on that network have sockets, too. A link reads `socket:[INODE]`.
+    // Exclude other processes' sockets. A descriptor's link reads `socket:[INODE]`.
     let own: BTreeSet<_> = pids.iter().flat_map(open).filter_map(|entry| fs::read_link(entry.path()).ok()).collect();
     let is_own = |inode: u64| own.contains(Path::new(&format!("socket:[{inode}]")));
     let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen && is_own(socket.inode));

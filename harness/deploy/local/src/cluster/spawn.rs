@@ -2,7 +2,7 @@
 //!
 //! No parent-death signal is set on them: it would tie them to the *thread* that started them,
 //! and the end of the harness ends the sandbox and with it every process anyway.
-#![expect(unsafe_code, reason = "what happens between fork and exec is unsafe by nature")]
+#![expect(unsafe_code, reason = "`pre_exec` runs between fork and exec")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -56,7 +56,7 @@ impl Spawner {
         let (ours, theirs) = control.map_err(|e| DeployError::kernel("make a control channel", e))?.unzip();
         let mounts =
             self.mounts(&spec).map_err(|e| DeployError::kernel(format!("make a private /tmp for {host}"), e))?;
-        // The node's attendant is part of the harness. Its timeouts and polls must follow the true clock.
+        // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
         let is_attendant = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
         let clock = self.clocks.started().filter(|_| !is_attendant);
 
@@ -125,7 +125,7 @@ fn open_log(path: &Path) -> Result<File, DeployError> {
         .map_err(|e| DeployError::kernel(format!("open the log {}", path.display()), e))
 }
 
-/// What the child does between fork and exec. Async-signal-safe: system calls only.
+/// Runs in the child between fork and exec. Async-signal-safe: system calls only.
 fn move_to_host(network: Option<i32>, host_name: &[u8], control: Option<i32>) -> io::Result<()> {
     // SAFETY: system calls on an open descriptor, and on a name that is borrowed for the call.
     unsafe {
@@ -135,8 +135,8 @@ fn move_to_host(network: Option<i32>, host_name: &[u8], control: Option<i32>) ->
         Errno::result(libc::unshare(libc::CLONE_NEWUTS))?;
         Errno::result(libc::sethostname(host_name.as_ptr().cast(), host_name.len()))?;
         Errno::result(libc::setsid())?;
-        // Descriptors of others in this program may lack close-on-exec. (std's own, by which it
-        // hears of errors here, must stay open until exec; hence not closed outright.)
+        // Other code may have opened descriptors without close-on-exec. They cannot simply be closed, because std's
+        // pipe for reporting exec errors must stay open until exec.
         let cloexec = libc::CLOSE_RANGE_CLOEXEC;
         Errno::result(libc::syscall(libc::SYS_close_range, CONTROL, u32::MAX, cloexec))?;
         match control {

@@ -19,11 +19,11 @@ use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 
 const TMP: &str = "/tmp";
-/// The most files of the machine's `/tmp` that are shown although nothing names them.
+/// The maximum number of unreferenced files of the machine's `/tmp` to make visible.
 const MAX_SIBLINGS: usize = 1_000;
 /// A named file up to this size is copied, so that the node's writes to it stay private. A larger one is bound.
 const MAX_COPIED_BYTES: u64 = 1 << 20;
-/// So much of each of a node's configuration files is searched for paths.
+/// How much of each configuration file is searched for paths.
 const MAX_SEARCHED_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The attempts themselves, made by a child in new namespaces that reports each over a socket.
+//! Runs the preflight steps in a child in new namespaces, which reports each result over a socket.
 #![expect(unsafe_code, reason = "the child is a raw clone and makes raw system calls")]
 
 use std::io::{Read, Write};
@@ -12,7 +12,7 @@ use crate::DeployError;
 use crate::netlink::{Batch, VethEnd, acknowledgements};
 use crate::sandbox::{GO, namespaces};
 
-/// Something that is tried.
+/// A preflight step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Step {
@@ -27,11 +27,11 @@ pub(super) enum Step {
     HostNamespace,
     ProcessHandles,
     Fuse,
-    /// The child has come to its end.
+    /// The child completed all steps.
     Finished,
 }
 
-/// What the child reports, in its order.
+/// The steps that the child reports, in order.
 const REPORTED: [Step; 10] = [
     Step::PrivateMounts,
     Step::Proc,
@@ -48,13 +48,13 @@ const REPORTED: [Step; 10] = [
 /// Bytes of a report: the step and an error number, 0 for success.
 const REPORT: usize = 5;
 
-/// How a step went.
+/// The result of a step.
 pub(super) struct Outcome {
     pub(super) step: Step,
     pub(super) result: Result<(), Errno>,
 }
 
-/// Tries everything.
+/// Runs all steps.
 pub(super) fn run() -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     let mut note = |step, result: Result<(), Errno>| {
@@ -82,10 +82,10 @@ pub(super) fn run() -> Vec<Outcome> {
     };
     note(Step::Namespaces, Ok(()));
     let mapped = if user_namespace { namespaces::map_users(pid).map_err(errno_of) } else { Ok(()) };
-    // Without mapped users nothing else would work, nor would it tell why.
+    // Without ID mappings, every later step would fail with a misleading error.
     if note(Step::Users, mapped) {
         let mut reports = Vec::new();
-        // Errors need no handling of their own: what the child could not report is missing below.
+        // An I/O error shows up below as a missing report.
         let _ = ours.write_all(&[GO]).and_then(|()| ours.read_to_end(&mut reports));
         let mut finished = false;
         for report in reports.chunks_exact(REPORT) {
@@ -100,7 +100,7 @@ pub(super) fn run() -> Vec<Outcome> {
             note(Step::Finished, Err(Errno::EIO));
         }
     }
-    // The child, if it still waits for its users, sees the end of the stream and goes.
+    // If the child is still waiting for its ID mappings, EOF makes it exit.
     drop(ours);
     // SAFETY: waitpid writes nothing through a null pointer.
     while unsafe { libc::waitpid(pid as i32, std::ptr::null_mut(), 0) } < 0 && Errno::last() == Errno::EINTR {}
@@ -168,10 +168,10 @@ fn in_namespaces(outside: RawFd, own: RawFd, veth: &[u8]) -> i32 {
     0
 }
 
-/// Mounts a FUSE file system that nobody serves over /proc, which isn't used any more; it is gone
-/// with this process. Async-signal-safe.
+/// Mounts a FUSE file system without a server over /proc, which is no longer needed. The mount ends with this process.
+/// Async-signal-safe.
 fn mount_fuse() -> i64 {
-    /// The kernel takes the descriptor as a number in a text, so it gets one that is known before.
+    /// A fixed descriptor number, so that the mount options can be a constant string.
     const DEVICE: i32 = 100;
     let options = c"fd=100,rootmode=40000,user_id=0,group_id=0";
     // SAFETY: system calls on constants, and on descriptors that this process alone has.
@@ -186,7 +186,7 @@ fn mount_fuse() -> i64 {
     }
 }
 
-/// Sends one request and returns the error number answered. Async-signal-safe.
+/// Sends one request and returns the errno of its acknowledgement. Async-signal-safe.
 fn ask_rtnetlink(request: &[u8]) -> i32 {
     let mut answer = [0_u8; 1024];
     // SAFETY: system calls on memory that is borrowed or local and outlives them.

@@ -1,5 +1,5 @@
-//! The outside: making the namespaces and starting this program again as their first process.
-#![expect(unsafe_code, reason = "what happens between clone and exec is unsafe by nature")]
+//! The outer process's side: creates the namespaces and re-executes this program as their init.
+#![expect(unsafe_code, reason = "the child makes raw system calls between clone and exec")]
 
 use std::ffi::{CString, OsString, c_char};
 use std::io::{self, Read, Write};
@@ -29,24 +29,23 @@ pub struct SandboxProcess {
     ended: Mutex<Option<ExitStatus>>,
 }
 
-/// Runs this program again, with these arguments, as the first process of a new sandbox, which has a
-/// network of its own unless it is to be the host's.
+/// Re-executes this program with `args` as the init of a new sandbox. The sandbox has its own network namespace unless
+/// `network` is the host's.
 ///
-/// The new process inherits working directory, standard streams and environment, with [`MARK`]
-/// added to it; it has a session of its own, so that a Ctrl-C on the terminal reaches only the
-/// calling process. It must call [`prepare_inside`](super::prepare_inside) before anything else.
+/// The new process inherits the working directory, standard streams and environment, plus [`MARK`]. It has its own
+/// session, so Ctrl-C reaches only the caller. It must call [`prepare_inside`](super::prepare_inside) before anything
+/// else.
 ///
-/// The sandbox ends with the *thread* that called this (that is what prctl(2)'s parent-death
-/// signal watches): call it on the main thread.
+/// Call this on the main thread: the parent-death signal of prctl(2) ends the sandbox when the calling *thread* exits.
 ///
 /// # Errors
-/// If the namespaces are refused, with what to do about it; or if the program can't be executed.
+/// If the namespaces cannot be created or the program cannot be executed. The message includes a remedy.
 pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, DeployError> {
     let image = Image::new(args)?;
     let pair = || UnixStream::pair().map_err(|e| DeployError::kernel("make a socket pair", e));
     let (mut ours, start) = pair()?;
     let (lifeline, lifeline_inside) = pair()?;
-    // Out of the way of the descriptor numbers that mean something to the child.
+    // Move the descriptors away from the numbers that the child reserves.
     let start = aside(start)?;
     let lifeline_inside = aside(lifeline_inside)?;
 
@@ -89,18 +88,18 @@ impl SandboxProcess {
         self.pid
     }
 
-    /// Asks the inside to end in good order: SIGINT.
+    /// Sends SIGINT to request a graceful shutdown. Succeeds if the sandbox has already exited.
     ///
     /// # Errors
-    /// If the signal can't be sent. That the sandbox has already ended is not an error.
+    /// If the signal cannot be sent.
     pub fn interrupt(&self) -> Result<(), DeployError> {
         self.signal(Signal::SIGINT)
     }
 
-    /// Ends the sandbox and every process in it at once.
+    /// Kills every process in the sandbox. Succeeds if the sandbox has already exited.
     ///
     /// # Errors
-    /// If the signal can't be sent. That the sandbox has already ended is not an error.
+    /// If the signal cannot be sent.
     pub fn kill(&self) -> Result<(), DeployError> {
         self.signal(Signal::SIGKILL)
     }
@@ -112,13 +111,13 @@ impl SandboxProcess {
         }
     }
 
-    /// Waits for the end of the sandbox. Once this returns, no process of it is left.
+    /// Waits until every process in the sandbox has exited.
     ///
-    /// The status is that of the inside process; if a signal ended that one, the code is 128 plus
-    /// the signal's number. If init itself was killed, the status says so by its signal.
+    /// Returns the inner process's exit code, or 128 plus the number of the signal that killed it. If init itself was
+    /// killed, the status reports that signal.
     ///
     /// # Errors
-    /// If the status can't be had, because something else in this program has reaped it.
+    /// If other code in this program has already reaped init.
     pub fn wait(&self) -> Result<ExitStatus, DeployError> {
         let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(status) = *ended {
@@ -140,18 +139,18 @@ impl Drop for SandboxProcess {
     fn drop(&mut self) {
         let ended = self.ended.get_mut().unwrap_or_else(PoisonError::into_inner);
         if ended.is_none() && self.kill().is_ok() {
-            // Nobody is left to be told.
+            // A destructor cannot report the error.
             let _ = self.wait();
         }
     }
 }
 
-/// The signals by which a user asks a program to end.
+/// The signals that request termination.
 pub(super) fn interrupting_signals() -> SigSet {
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect()
 }
 
-/// What the child executes, prepared before the clone because the child may not allocate.
+/// The arguments of execve(2), prepared in advance because the child must not allocate.
 struct Image {
     args: Vec<CString>,
     env: Vec<CString>,
@@ -182,7 +181,7 @@ fn pointers(strings: &[CString]) -> Vec<*const c_char> {
     strings.iter().map(|s| s.as_ptr()).chain(std::iter::once(std::ptr::null())).collect()
 }
 
-/// The same socket under a number of 10 or more.
+/// Moves a socket to a descriptor number of at least 10.
 fn aside(descriptor: UnixStream) -> Result<OwnedFd, DeployError> {
     let raw = fcntl(&descriptor, FcntlArg::F_DUPFD_CLOEXEC(10))
         .map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
@@ -193,26 +192,25 @@ fn aside(descriptor: UnixStream) -> Result<OwnedFd, DeployError> {
 /// The byte that tells the child that its user ids are mapped.
 pub(crate) const GO: u8 = 1;
 
-/// What the child does between clone and exec; returns only if it can't exec, with its exit code.
-/// Only async-signal-safe calls: the memory is a
-/// copy of a program that may have been doing anything in other threads.
+/// Runs in the child between clone and exec, and returns an exit code only on failure. It must be async-signal-safe,
+/// because the parent may be multithreaded.
 fn first_process(args: &[*const c_char], env: &[*const c_char], start: RawFd, lifeline: RawFd) -> i32 {
     // SAFETY: every call below is a plain system call (or its thin, async-signal-safe wrapper) on
     // descriptors this process owns and on memory that lives until exec replaces it.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        // The copies of outside's ends are closed, or their end would never be seen. `start` and
-        // `lifeline` are at 10 or above; everything that isn't is closed or replaced here.
+        // Close the inherited copies of the outer process's sockets, or EOF would never arrive. `start` and `lifeline`
+        // are at 10 or above.
         close_except(start, lifeline);
-        // If outside died before the prctl above, this read finds the end of the stream.
+        // If the outer process died before the prctl above, this read returns EOF.
         let mut byte = 0_u8;
         while libc::read(start, (&raw mut byte).cast(), 1) < 0 && *libc::__errno_location() == libc::EINTR {}
         if byte != GO {
             return INFRASTRUCTURE;
         }
         libc::setsid();
-        // An interrupt that comes before inside can handle it stays pending. As init of its PID
-        // namespace, this process would otherwise just lose it.
+        // Keep interrupts pending until the inner process can handle them. The kernel would otherwise discard them,
+        // because this process is PID 1.
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut blocked);
         for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
@@ -236,7 +234,7 @@ unsafe fn close_except(one: RawFd, other: RawFd) {
     let (low, high) = (one.min(other) as u32, one.max(other) as u32);
     for (first, last) in [(3, low - 1), (low + 1, high - 1), (high + 1, u32::MAX)] {
         if first <= last {
-            // SAFETY: a plain system call; that the descriptors may go is the caller's promise.
+            // SAFETY: a system call without pointers. The caller guarantees that the descriptors are unused.
             unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
         }
     }

@@ -1,4 +1,4 @@
-//! The inside: from init of the new namespaces to a place where the harness can work.
+//! The sandbox's init: prepares the namespaces, forks the inner process and supervises it.
 #![expect(unsafe_code, reason = "fork, exit without unwinding, a signal handler and raw descriptors")]
 
 use std::fs::{self, File};
@@ -25,31 +25,31 @@ use crate::{DeployError, advice};
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Whether SIGINT, SIGTERM or SIGHUP has come since the sandbox began.
+/// Whether SIGINT, SIGTERM or SIGHUP has arrived since the sandbox started.
 ///
-/// Handlers installed later may chain to the one behind this (tokio's do); ask once after
-/// installing them, and no interrupt is missed.
+/// Later handlers may chain to ours, as tokio's do. Check this once after installing them, so that no interrupt is
+/// missed.
 pub fn interrupted() -> bool {
     INTERRUPTED.load(Ordering::SeqCst)
 }
 
-/// Makes the sandbox fit to work in, entered with this network. What [`enter`](super::enter) started must call this before
-/// anything else, while it has one thread and has printed nothing.
+/// Initializes a sandbox that was entered with `network`. The process started by [`enter`](super::enter) must call this
+/// first, while it has one thread and has printed nothing.
 ///
-/// Makes all mounts private, mounts a fresh /proc and /dev/shm, takes lo up and turns IPv6 off if the network is
-/// its own, and installs handlers for interrupts (see [`interrupted`]). Then forks: the parent stays behind
-/// as init and never returns from here, the child returns and does the work.
+/// Makes all mounts private, mounts a fresh /proc and /dev/shm, and installs interrupt handlers (see [`interrupted`]).
+/// On a private network it also brings up loopback and disables IPv6. It then forks: the parent becomes init and never
+/// returns, while the child returns to do the work.
 ///
 /// # Errors
-/// If this process isn't what [`enter`](super::enter) started, or the kernel refuses one of the
-/// steps: then the sandbox is of no use, and the caller should report the error and exit.
+/// If this process was not started by [`enter`](super::enter), or a step fails. The sandbox is then unusable, and the
+/// caller should report the error and exit.
 pub fn prepare_inside(network: Network) -> Result<(), DeployError> {
     if getpid().as_raw() != 1 {
         let pid = getpid();
         return Err(DeployError::NotInSandbox(format!("it is process {pid}, not the first of a PID namespace")));
     }
     mount_fresh_proc()?;
-    // Where there is no such directory, or the kernel refuses, programs see what they always see.
+    // On failure, programs see the machine's /dev/shm, if it has one.
     let _ = mount_own_shared_memory();
     let threads = fs::read_dir("/proc/self/task").map_err(|e| DeployError::kernel("read the new /proc", e))?.count();
     if threads != 1 {
@@ -90,8 +90,8 @@ fn mount_fresh_proc() -> Result<(), DeployError> {
         .map_err(|e| DeployError::kernel("mount a fresh /proc in the sandbox", e).advise(advice::mount_proc(e)))
 }
 
-/// What programs share by name goes with the sandbox: one that is killed leaves it behind. Folders that are there stay
-/// in sight: they are no shared memory, and the run's directory may be in one.
+/// Mounts a private /dev/shm, so that killed programs leak no shared memory. Existing subdirectories stay visible,
+/// because the run directory may be in one.
 fn mount_own_shared_memory() -> io::Result<()> {
     let (shared, nothing) = (Path::new("/dev/shm"), None::<&str>);
     let covered = File::open(shared)?;
@@ -99,17 +99,17 @@ fn mount_own_shared_memory() -> io::Result<()> {
     for entry in fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?.flatten() {
         let place = shared.join(entry.file_name());
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::create_dir(&place).is_ok() {
-            // Somebody else's may be gone by now.
+            // Another program may have removed the directory meanwhile.
             let _ = mount(Some(&entry.path()), &place, nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing);
         }
     }
     Ok(())
 }
 
-/// Puts /dev/null in the place of the lifeline, which is init's alone.
+/// Replaces the lifeline, which only init uses, with /dev/null.
 ///
-/// The number stays taken: `Local::spawn` gives it to the control channel of a process between
-/// fork and exec, and would destroy whatever the standard library keeps there at that moment.
+/// The descriptor number must stay in use. Spawning a process overwrites it with the control channel between fork and
+/// exec, which would clobber any descriptor that std had allocated there.
 fn hold_the_number(lifeline: OwnedFd) -> Result<(), DeployError> {
     let null = File::open("/dev/null").map_err(|e| DeployError::kernel("open /dev/null", e))?;
     let mut place = lifeline;
@@ -134,10 +134,10 @@ fn catch_interrupts() -> Result<(), DeployError> {
     signals.thread_unblock().map_err(|e| DeployError::kernel("unblock interrupts", e))
 }
 
-/// Init's work: reaps, passes interrupts on to `inside`, and returns the exit code when that one
-/// has ended or outside is gone.
+/// Init's main loop: reaps children and forwards interrupts to `inner`. Returns the exit code once the inner or outer
+/// process has exited.
 fn reap(inside: Pid, lifeline: BorrowedFd<'_>) -> i32 {
-    // Names are for those who look at the process list; nothing depends on them.
+    // The name is only for process listings.
     let _ = prctl::set_name(c"duress-init");
     match watch(inside, lifeline) {
         Ok(code) => code,
@@ -163,7 +163,7 @@ fn watch(inside: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(e) => return Err(e),
         }
-        // Outside never writes: an event is the end of the stream, and of outside.
+        // The outer process never writes, so any event means that it has exited.
         if events[1].any() == Some(true) {
             return Ok(INFRASTRUCTURE);
         }
@@ -178,7 +178,7 @@ fn watch(inside: Pid, lifeline: BorrowedFd<'_>) -> Result<i32, Errno> {
     }
 }
 
-/// Reaps whatever has ended. The exit code of `inside`, if that is among them.
+/// Reaps all exited children. Returns the exit code of `inner` if it is among them.
 fn reap_all(inside: Pid) -> Result<Option<i32>, Errno> {
     loop {
         match waitpid(None, Some(WaitPidFlag::WNOHANG)) {

@@ -1,4 +1,4 @@
-//! New namespaces and the users in them: what `enter` and the preflight have in common.
+//! Creates namespaces and maps their user IDs, for both the sandbox and the preflight.
 #![expect(unsafe_code, reason = "a process can only be created in new namespaces by a raw clone(2)")]
 
 use std::fs;
@@ -18,22 +18,23 @@ const ALL: i32 = libc::CLONE_NEWUSER
     | libc::CLONE_NEWUTS
     | libc::CLONE_NEWIPC;
 
-/// Clones a child into the namespaces of a sandbox, where it runs `child` and exits with the code
-/// that returns. Root does without the user namespace where
-/// that alone is refused, and on the host's network, with which nothing could be done from there.
-/// Returns the child's id, and whether it has a user namespace of its own.
+/// Clones a child into new sandbox namespaces, where it runs `child` and exits with the result. Returns its PID and
+/// whether it has its own user namespace.
+///
+/// Root skips the user namespace if that is refused, and also on the host's network, which cannot be configured from
+/// within one.
 ///
 /// # Errors
-/// Why the namespaces were refused.
+/// If the namespaces cannot be created.
 ///
 /// # Safety
-/// The child is a copy of a program that may have been doing anything in other threads, so
-/// `child` may only make async-signal-safe calls (signal-safety(7)), and must not unwind.
+/// The parent may be multithreaded, so `child` must make only async-signal-safe calls (signal-safety(7)) and must not
+/// unwind.
 pub(crate) unsafe fn clone(network: Network, child: impl Fn() -> i32) -> Result<(u32, bool), Errno> {
     let (root, own) = (geteuid().is_root(), network == Network::Overlay);
     let all = if own { ALL } else { ALL & !libc::CLONE_NEWNET };
     let with_users = || {
-        // SAFETY: handed on to the caller.
+        // SAFETY: the caller upholds the same contract.
         unsafe { clone_with(all, &child) }.map(|pid| (pid, true))
     };
     let without = || {
@@ -52,8 +53,8 @@ pub(crate) unsafe fn clone(network: Network, child: impl Fn() -> i32) -> Result<
 /// # Safety
 /// As for [`clone`].
 unsafe fn clone_with(flags: i32, child: &impl Fn() -> i32) -> Result<u32, Errno> {
-    // SAFETY: without CLONE_VM this is fork(2): the child has its own copy of all memory, with
-    // only this thread in it. What it does there is the caller's promise.
+    // SAFETY: without CLONE_VM this is fork(2): the child has a private copy of memory and only this thread. The caller
+    // guarantees that `child` is safe to run there.
     let pid = unsafe { libc::syscall(libc::SYS_clone, flags | libc::SIGCHLD, 0, 0, 0, 0) };
     if pid == 0 {
         let code = child();
@@ -64,10 +65,10 @@ unsafe fn clone_with(flags: i32, child: &impl Fn() -> i32) -> Result<u32, Errno>
     Errno::result(pid).map(|pid| pid as u32)
 }
 
-/// Maps the users of a new user namespace, whose first process is `pid`, to those outside.
+/// Writes the ID mappings of the user namespace of `pid`.
 ///
-/// Root keeps all the ids it has, each as itself, so that files of other users stay accessible.
-/// Anybody else becomes root inside, which is nobody but themselves outside.
+/// Root gets an identity mapping, so that other users' files stay accessible. Any other user is mapped to root inside
+/// the namespace.
 pub(crate) fn map_users(pid: u32) -> Result<(), DeployError> {
     let (uid, gid) = (geteuid(), getegid());
     if uid.is_root() && map_identically(pid).is_ok() {

@@ -23,22 +23,22 @@ pub(crate) struct Case {
 
 /// Every case.
 pub(crate) const ALL: &[Case] = &[
-    Case { name: "preflight_finds_all_there", run: preflight_finds_all_there },
-    Case { name: "what_is_missing_is_said", run: || succeeds("missing", &[]) },
+    Case { name: "preflight_passes", run: preflight_finds_all_there },
+    Case { name: "reports_missing_prerequisites", run: || succeeds("missing", &[]) },
     Case { name: "root_does_without_a_user_namespace", run: || succeeds("without_user_namespace", &[]) },
-    Case { name: "inside_is_a_world_of_its_own", run: || succeeds("own_world", &[]) },
+    Case { name: "sandbox_is_isolated", run: || succeeds("own_world", &[]) },
     Case { name: "orphans_are_reaped_and_children_are_not_stolen", run: || succeeds("orphans", &[]) },
-    Case { name: "exit_codes_come_out", run: exit_codes_come_out },
+    Case { name: "exit_codes_propagate", run: exit_codes_come_out },
     Case { name: "an_interrupt_is_never_lost", run: an_interrupt_is_never_lost },
     Case { name: "a_dropped_sandbox_is_gone", run: a_dropped_sandbox_is_gone },
     Case { name: "hosts_reach_each_other_through_the_fabric", run: || succeeds("hosts", &[]) },
     Case { name: "a_one_way_cut_is_seen_by_the_prober", run: || succeeds("cut", &[]) },
-    Case { name: "a_process_is_at_home_on_its_host", run: || with_directory("process") },
+    Case { name: "a_process_gets_its_hosts_environment", run: || with_directory("process") },
     Case { name: "a_process_is_paused_resumed_and_killed", run: || with_directory("signals") },
-    Case { name: "a_process_is_slowed_by_dozing", run: || with_directory("dozes") },
+    Case { name: "a_process_is_throttled", run: || with_directory("dozes") },
     Case { name: "a_process_is_limited", run: || with_directory("limits") },
-    Case { name: "what_cannot_be_started_is_said", run: || with_directory("refused") },
-    Case { name: "seven_hosts_are_up_in_no_time", run: || succeeds("seven", &[]) },
+    Case { name: "reports_spawn_errors", run: || with_directory("refused") },
+    Case { name: "seven_hosts_start_within_a_second", run: || succeeds("seven", &[]) },
     Case { name: "sigkill_at_any_moment_leaves_nothing", run: sigkill_at_any_moment_leaves_nothing },
 ];
 
@@ -46,7 +46,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Case> {
     ALL.iter().find(|case| case.name == name)
 }
 
-/// In this variable of the environment, a value that only the processes of one case have.
+/// An environment variable whose value identifies the processes of one test.
 pub(crate) const MARK: &str = "DURESS_TEST_MARK";
 
 fn enter(what: &str, rest: &[&str]) -> SandboxProcess {
@@ -83,7 +83,7 @@ fn exit_codes_come_out() {
 }
 
 fn an_interrupt_is_never_lost() {
-    // At once, so that it usually comes before inside has a handler for it, or is even executed.
+    // Signal immediately, usually before the inner process has a handler or has even started.
     for _ in 0..5 {
         let sandbox = enter("wait_for_interrupt", &[]);
         sandbox.interrupt().expect("the sandbox can be signalled");
@@ -100,7 +100,7 @@ fn a_dropped_sandbox_is_gone() {
     assert!(!fs::exists(format!("/proc/{pid}")).expect("/proc can be read"));
 }
 
-/// What is started to be killed: an outside with a sandbox with hosts with processes.
+/// The process to be killed: it runs a sandbox with hosts and processes.
 pub(crate) fn victim(directory: &str) -> ExitCode {
     enter("victim", &[directory]).wait().expect("a status");
     ExitCode::FAILURE
@@ -115,7 +115,7 @@ fn sigkill_at_any_moment_leaves_nothing() {
     let before = traces();
     let mut until_up = Duration::ZERO;
     let mut found_alive = 0;
-    // Round 0 runs until everything is up, and tells how long that takes; so do the last ones.
+    // Round 0 and the last rounds let startup complete, and measure how long it takes.
     for round in 0..ROUNDS {
         let mark = format!("{}-{round}", seed.0);
         let began = Instant::now();
@@ -130,8 +130,8 @@ fn sigkill_at_any_moment_leaves_nothing() {
             let said = BufReader::new(outside.0.stdout.take().expect("piped")).lines().next();
             assert_eq!(said.expect("a line").expect("text"), "up");
             until_up = until_up.max(began.elapsed());
-            // Outside, init, inside, and on three hosts a process with its orphan.
-            // A process in the middle of execve(2) shows no environment, so look until all do.
+            // Expect the outer, init and inner processes, plus a process and its orphan on each of three hosts. A
+            // process shows no environment during execve(2), so poll.
             loop {
                 let alive = marked(&mark);
                 if alive.len() >= 9 {
@@ -141,7 +141,7 @@ fn sigkill_at_any_moment_leaves_nothing() {
                 thread::yield_now();
             }
         } else {
-            // Not a wait for anything: the moment is what is varied here.
+            // This sleep randomizes the moment of the kill.
             let moment = seed.decide(&[round]).between(Duration::ZERO, until_up + until_up / 4);
             thread::sleep(moment.saturating_sub(began.elapsed()));
         }
@@ -154,7 +154,7 @@ fn sigkill_at_any_moment_leaves_nothing() {
                 break;
             }
             if killed.elapsed() > Duration::from_secs(5) {
-                // By their mark they are ours; the machine is not to suffer for our bug.
+                // The marker proves that these are ours. Do not leak them onto the machine.
                 for (path, _) in &left {
                     let pid = path.trim_start_matches("/proc/").parse().expect("a process id");
                     let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);

@@ -18,7 +18,7 @@ use duress_network::Rule;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{getpid, getppid};
 
-/// How long anything may take that ought to happen at once.
+/// The timeout for events that should be immediate.
 const BOUND: Duration = Duration::from_secs(10);
 
 pub(crate) fn main(what: &str, rest: &[&str]) -> ExitCode {
@@ -45,7 +45,7 @@ pub(crate) fn main(what: &str, rest: &[&str]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Looks until `seen` gives something, bounded.
+/// Polls until `check` succeeds, and panics on timeout.
 fn eventually<T>(what: &str, mut seen: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
@@ -63,7 +63,7 @@ fn local(names: &[&str]) -> Local {
 }
 
 fn missing() {
-    // Root can do without a user namespace, but nobody can do without a network namespace.
+    // The user namespace is optional for root, but the network namespace never is.
     fs::write("/proc/sys/user/max_net_namespaces", "0").expect("a limit can be set");
     let told = duress_local::preflight();
     assert!(!told.ok(), "{told}");
@@ -78,7 +78,7 @@ fn missing() {
 }
 
 fn without_user_namespace() {
-    // In here everybody is root, and may do without what this forbids.
+    // We are root in this sandbox, so a nested one needs no user namespace.
     fs::write("/proc/sys/user/max_user_namespaces", "0").expect("a limit can be set");
     let own = fs::read_link("/proc/self/ns/user").expect("a user namespace");
     let nested =
@@ -137,7 +137,7 @@ fn wait_for_interrupt() -> ExitCode {
 fn hosts() {
     let names = ["n1", "n2", "client-1"];
     let local = local(&names);
-    // The file of their names was never anywhere where a kill could have left it.
+    // The hosts file must be on the private /dev/shm, where a kill cannot leak it.
     let device = |path: &str| fs::metadata(path).expect("it is there").dev();
     assert_eq!(device("/etc/hosts"), device("/dev/shm"));
     assert_eq!(local.hosts().collect::<Vec<_>>(), names);
@@ -167,11 +167,11 @@ fn hosts() {
             assert_eq!(&buffer[..length], b"back");
         }
     }
-    // Nobody has ever asked for an Ethernet address: all are pinned (flags 0x6: complete, permanent).
+    // All ARP entries are static (flags 0x6: complete, permanent).
     let neighbours = local.in_host("n1", || fs::read_to_string("/proc/thread-self/net/arp")).expect("a host");
     let neighbours = neighbours.expect("neighbours");
     assert_eq!(neighbours.lines().skip(1).filter(|line| line.contains(" 0x6 ")).count(), 2, "{neighbours}");
-    // A thread that lives on a host, away from `local`.
+    // A thread can enter a host without borrowing `local`.
     let namespace = local.namespace("n2").expect("a host");
     let bound = thread::spawn(move || {
         namespace.enter().expect("the host can be entered");
@@ -220,7 +220,7 @@ fn process(directory: &Path) {
     let local = local(&["n1", "n2"]);
     let log = directory.join("log");
     fs::write(&log, "before\n").expect("a log");
-    // Something that an unkempt library leaves open for children to inherit.
+    // Simulate a library that leaks a descriptor to child processes.
     let leak = fs::File::open("/dev/zero").expect("/dev/zero");
     nix::fcntl::fcntl(&leak, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::empty())).expect("no close-on-exec");
 
@@ -242,9 +242,9 @@ fn process(directory: &Path) {
     assert_eq!(ask(&control, "input"), "0");
     assert_eq!(ask(&control, "say"), "said");
     assert_eq!(fs::read_to_string(&log).expect("the log"), "before\non standard output\non standard error\n");
-    // Host names and the sandbox's own are apart.
+    // The sandbox's own host name is unchanged.
     assert_eq!(fs::read_to_string("/proc/sys/kernel/hostname").expect("a name"), "duress\n");
-    // Nobody else holds the other end: when the process goes, so does the channel, and the reverse.
+    // The channel has no other holders, so closing it gives the process EOF.
     assert_eq!(process.try_wait().expect("a status"), None);
     drop(control);
     let status = process.wait(BOUND).expect("a status").expect("the process ends with its control channel");
@@ -272,14 +272,14 @@ fn signals(directory: &Path) {
     assert_eq!(process.state(), ProcessState::Stopped);
     let status = fs::read_to_string(format!("{proc}/status")).expect("a status");
     assert!(status.contains("State:\tT (stopped)"), "{status}");
-    // Stopped is stopped: it used no time while this process used some.
+    // A stopped process uses no CPU time.
     let (before, own) = (process.cpu_time(), cpu_time_self());
     assert!(before > Duration::ZERO);
     while cpu_time_self() - own < Duration::from_millis(20) {
         std::hint::spin_loop();
     }
     assert_eq!(process.cpu_time(), before);
-    process.pause().expect("pausing what is paused is no error");
+    process.pause().expect("pausing is idempotent");
 
     process.resume().expect("it can be resumed");
     assert_eq!(process.state(), ProcessState::Running);
@@ -295,8 +295,8 @@ fn signals(directory: &Path) {
     let status = process.try_wait().expect("a status").expect("it has ended");
     assert_eq!(status.signal(), Some(Signal::SIGKILL as i32));
     assert!(process.cpu_time() >= before, "its CPU time is known after its end");
-    process.kill().expect("killing what is gone is no error");
-    let error = process.pause().expect_err("what is gone can't be paused");
+    process.kill().expect("killing is idempotent");
+    let error = process.pause().expect_err("an exited process cannot be paused");
     assert!(
         matches!(error, DeployError::State { wanted: ProcessState::Stopped, seen: ProcessState::Gone, .. }),
         "{error}"
@@ -372,7 +372,7 @@ fn dozes(directory: &Path) {
         process.doze(false).expect("it can be continued");
         state(&process, ProcessState::Running);
     }
-    // A pause is stronger, and its end ends a doze.
+    // Pausing overrides throttling, and resuming also ends a throttling stop.
     process.pause().expect("it can be paused");
     process.doze(false).expect("this does nothing");
     assert_eq!(process.state(), ProcessState::Stopped);
@@ -382,7 +382,7 @@ fn dozes(directory: &Path) {
     process.resume().expect("it can be resumed");
     assert_eq!(process.state(), ProcessState::Running);
     process.kill().expect("it can be killed");
-    process.doze(true).expect("what is gone needs no stopping");
+    process.doze(true).expect("stopping an exited process does nothing");
 }
 
 fn limits(directory: &Path) {
@@ -397,7 +397,7 @@ fn limits(directory: &Path) {
         answers.read_line(&mut answer).expect("it answers");
         answer.trim().to_owned()
     };
-    // Numbers that are free below the highest count as well.
+    // Free descriptor numbers below the highest one count as spare.
     for wish in ["open", "open", "open", "close first"] {
         assert_eq!(say(wish), "ok", "{wish}");
     }

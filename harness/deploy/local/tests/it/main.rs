@@ -1,8 +1,7 @@
-//! The local back end on the real kernel: real namespaces, interfaces, processes and signals.
+//! Tests the local backend with real namespaces, interfaces, processes and signals.
 //!
-//! A program of its own rather than libtest's, because a sandbox needs a single-threaded start.
-//! Each case is a process, so that it can't disturb the next, and runs as the user who started
-//! the tests; if that is root, once more as nobody.
+//! This uses a custom test harness, because a sandbox must start single-threaded. Each case runs in its own process as
+//! the current user and, if that is root, again as the user `nobody`.
 
 mod cases;
 mod inside;
@@ -18,7 +17,7 @@ use nix::unistd::{alarm, geteuid};
 
 /// The user that owns nothing, by convention (user_namespaces(7)).
 const NOBODY: u32 = 65534;
-/// A case that hasn't ended after so many seconds is killed, and its sandbox with it.
+/// The timeout of a case, in seconds.
 const BOUND: u32 = 60;
 
 fn main() -> ExitCode {
@@ -56,7 +55,7 @@ fn run_all() -> ExitCode {
                 if !status.success() {
                     return Err(format!("{status}\n{said}"));
                 }
-                // What was measured is worth seeing.
+                // Show measurements even when the case passes.
                 said.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| println!("     {line}"));
                 Ok(())
             };
@@ -66,27 +65,26 @@ fn run_all() -> ExitCode {
     duress_testkit::run_cases(trials)
 }
 
-/// Runs a case: its status and what it said. A file takes that down, not a pipe, whose end would
-/// have to wait for every process that a failed case leaves behind.
+/// Runs a case and returns its status and output. The output goes to a file, because a pipe would stay open as long as
+/// any leaked process.
 fn run_one(case: &str, user: Option<u32>) -> (ExitStatus, String) {
     let mut said = tempfile::tempfile().expect("a file");
     let copy = || said.try_clone().expect("a file can be opened twice");
     let mut command = this_program(&["case", case], user);
     let status = command.stdin(Stdio::null()).stdout(copy()).stderr(copy()).status();
     let mut text = Vec::new();
-    said.rewind().and_then(|()| said.read_to_end(&mut text)).expect("what was said can be read");
+    said.rewind().and_then(|()| said.read_to_end(&mut text)).expect("the output is readable");
     (status.expect("this program can be started"), String::from_utf8_lossy(&text).into_owned())
 }
 
-/// What that user would miss on this machine, in the preflight's words.
+/// The preflight report, if a prerequisite is missing for `user`.
 fn missing(user: Option<u32>) -> Option<String> {
     let output = this_program(&["missing"], user).output().expect("this program can be started");
     (!output.status.success()).then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 fn this_program(args: &[&str], user: Option<u32>) -> Command {
-    // Nobody may not be allowed to look into the directory where the program is; by this name it
-    // need not be looked up.
+    // The user `nobody` may have no access to the executable's directory. This path avoids the lookup.
     let mut command = Command::new("/proc/self/exe");
     command.args(args).current_dir("/");
     if let Some(id) = user {

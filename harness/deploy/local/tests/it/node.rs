@@ -1,4 +1,4 @@
-//! What the cases run on hosts.
+//! The programs that the tests run on hosts.
 
 use std::env;
 use std::fs;
@@ -62,7 +62,7 @@ fn describe() -> ExitCode {
     ExitCode::from(7)
 }
 
-/// Takes what it is told to, and says how that went, until the control channel closes.
+/// Acquires descriptors or memory on request and reports each result, until the control channel closes.
 #[expect(unsafe_code, reason = "the control channel is inherited as a bare number")]
 fn hungry() -> ExitCode {
     // SAFETY: `Local::spawn` put the channel there, and nothing else in this program uses it.
@@ -70,7 +70,7 @@ fn hungry() -> ExitCode {
     let mut answer = control.try_clone().expect("the control channel can be duplicated");
     let (mut files, mut memory) = (Vec::new(), Vec::new());
     for wish in BufReader::new(control).lines() {
-        let went = match wish.expect("a wish").split_once(' ') {
+        let went = match wish.expect("a command").split_once(' ') {
             None => fs::File::open("/dev/null").map(|file| files.push(file)).map_err(|e| e.to_string()),
             Some(("close", _)) => {
                 files.remove(0);
@@ -87,7 +87,7 @@ fn hungry() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Two threads that never rest.
+/// Busy-loops in two threads.
 fn spin() -> ExitCode {
     thread::spawn(|| {
         loop {
@@ -99,7 +99,7 @@ fn spin() -> ExitCode {
     }
 }
 
-/// Starts a process that is nobody's child any more, in a session of its own, and stays.
+/// Starts an orphaned process in its own session, then sleeps forever.
 fn with_orphan() -> ExitCode {
     let orphan = "setsid sleep 1000 >/dev/null 2>&1 &";
     let status = Command::new("sh").args(["-c", orphan]).stdin(Stdio::null()).status().expect("sh can be started");

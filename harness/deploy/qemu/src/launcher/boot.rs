@@ -1,4 +1,4 @@
-//! What a virtual machine boots: a kernel, and a file system with this program and some of the kernel's modules.
+//! A VM's boot files: a kernel, and a root file system with this program and the required kernel modules.
 
 use std::fs;
 use std::io;
@@ -12,14 +12,14 @@ use duress_agent::{broker, lock};
 
 use super::{FOLDER, KERNEL, MODULES, NEEDED, make_disk};
 
-/// A kernel, and where its modules are.
+/// A kernel image and its module directory.
 pub(super) struct Kernel {
     pub(super) image: PathBuf,
     modules: PathBuf,
 }
 
 impl Kernel {
-    /// The one that the user names, or the newest that can be read.
+    /// Finds the configured kernel, or else the newest readable one.
     pub(super) fn find() -> Result<Kernel, String> {
         let how = format!("install one (Debian: linux-image-cloud-amd64), or name one by {KERNEL}=/boot/vmlinuz-…");
         let named = setting(KERNEL).map(PathBuf::from);
@@ -30,7 +30,7 @@ impl Kernel {
         };
         let image = named.or_else(found).ok_or_else(|| format!("no kernel can be read in /boot; {how}"))?;
         let version = version(&image).ok_or_else(|| format!("{} is not called vmlinuz-…", image.display()))?;
-        // Beside /boot, wherever that is.
+        // The modules are under the parent of the image's directory.
         let root = image.parent().and_then(Path::parent).unwrap_or(Path::new("/"));
         let modules = root.join("lib/modules").join(version);
         match modules.join("modules.dep").is_file() {
@@ -39,13 +39,13 @@ impl Kernel {
         }
     }
 
-    /// Whether it can use a disk of ours before it has any module, as those made for clouds can.
+    /// Whether the kernel can mount our root disk without loading modules, as cloud kernels can.
     fn boots_from_disks(&self) -> bool {
         let built_in = fs::read_to_string(self.modules.join("modules.builtin")).unwrap_or_default();
         ["/nvme.ko", "/ext4.ko"].iter().all(|name| built_in.lines().any(|line| line.ends_with(name)))
     }
 
-    /// The modules that a machine needs, each after those that it needs itself. What is not there is built in.
+    /// The module files to load, in dependency order. Unlisted modules are assumed to be built in.
     fn needed(&self, for_disks: &[&str]) -> Result<Vec<PathBuf>, String> {
         let list = fs::read_to_string(self.modules.join("modules.dep")).map_err(|e| e.to_string())?;
         let mut files: Vec<PathBuf> = Vec::new();
@@ -59,7 +59,7 @@ impl Kernel {
             else {
                 continue;
             };
-            // Those needed most come last there.
+            // `modules.dep` lists the deepest dependencies last.
             for path in needs.split_whitespace().rev().chain([file]) {
                 let path = self.modules.join(path);
                 if !files.contains(&path) {
@@ -75,17 +75,17 @@ fn version(image: &Path) -> Option<&str> {
     image.file_name()?.to_str()?.strip_prefix("vmlinuz-")
 }
 
-/// The file system that machines start with.
+/// The root file system that VMs boot from.
 pub(super) enum Root {
-    /// On a disk, of which only that is read which is used.
+    /// A disk image, which is read on demand.
     Disk(PathBuf),
-    /// In an archive, which any kernel unpacks. Meanwhile all of it is in memory twice.
+    /// An initramfs, which works with any kernel but is in memory twice while being unpacked.
     Archive(PathBuf),
 }
 
 impl Root {
-    /// With modules for disks as far as they are needed. Made once for each run of this program, and gone with its
-    /// broker's folder.
+    /// Builds the root file system, including `disk_modules`. It is cached in the broker's directory for the lifetime
+    /// of this process.
     pub(super) fn of(kernel: &Kernel, for_disks: &[&str]) -> Result<Root, String> {
         static MAKING: Mutex<()> = Mutex::new(());
         let _making = lock(&MAKING);
@@ -93,7 +93,7 @@ impl Root {
         let (disk, archive) = (tree.with_extension("ext4"), tree.with_extension("cpio"));
         if !disk.is_file() && !archive.is_file() {
             let entries = entries(kernel, for_disks)?;
-            // Without `mke2fs` there is an archive, too.
+            // Also fall back to an initramfs if `mke2fs` is missing.
             if !kernel.boots_from_disks() || on_disk(&entries, &tree, &disk).is_err() {
                 let mut all = Archive::default();
                 for (name, content) in &entries {
@@ -107,7 +107,7 @@ impl Root {
     }
 }
 
-/// A path, and the file's content; a folder has none.
+/// A path and the file's content, or `None` for a directory.
 type Entry = (String, Option<Vec<u8>>);
 
 fn entries(kernel: &Kernel, for_disks: &[&str]) -> Result<Vec<Entry>, String> {
@@ -124,7 +124,7 @@ fn entries(kernel: &Kernel, for_disks: &[&str]) -> Result<Vec<Entry>, String> {
     Ok(all)
 }
 
-/// Makes a disk of them, by way of a folder.
+/// Builds a disk image from the entries, staging them in `tree`.
 fn on_disk(entries: &[Entry], tree: &Path, disk: &Path) -> io::Result<()> {
     for (name, content) in entries {
         let path = tree.join(name);
@@ -135,7 +135,7 @@ fn on_disk(entries: &[Entry], tree: &Path, disk: &Path) -> io::Result<()> {
     fs::remove_dir_all(tree)
 }
 
-/// An archive as kernels unpack it: cpio's `newc` (the kernel's Documentation/driver-api/early-userspace/buffer-format).
+/// An initramfs in cpio's `newc` format (the kernel's Documentation/driver-api/early-userspace/buffer-format).
 #[derive(Default)]
 struct Archive {
     bytes: Vec<u8>,

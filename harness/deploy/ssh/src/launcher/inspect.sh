@@ -1,10 +1,10 @@
-# What has to be known of a host before this program is put there. Each line that counts begins with `duress`.
+# Inspects a host before the upload. Each line of the result begins with `duress`.
 echo "duress processor $(uname -m)"
 me=$(id -u)
 for base in "${TMPDIR:-/tmp}" /var/tmp "$HOME"; do
-    # Paths are said to shells later.
+    # The path is later used in shell commands.
     case $base in [!/]* | *[!A-Za-z0-9/._@-]* | "") continue ;; esac
-    # Nothing may be run from some folders.
+    # Some directories are mounted noexec.
     trial=$(mktemp "$base/duress-trial-XXXXXX" 2>/dev/null) || continue
     echo '#!/bin/sh' >"$trial" && chmod 700 "$trial" && "$trial" 2>/dev/null
     failed=$?

@@ -1,6 +1,6 @@
-//! The copy of this program on a host behind SSH: made once for a run, or once for all if it is to be kept.
+//! Uploads this program to an SSH host, either once per run or as a cached copy.
 //!
-//! Its folder is in a place where others may make folders, too. So nothing is run from one that isn't the user's own.
+//! The copy is in a directory that other users can write to, so it is executed only if this user owns it.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -12,11 +12,11 @@ use duress_agent::{lock, now};
 
 use super::{client, in_sh};
 
-/// Tells the host's processor, a place for programs, and the copies there; removes those unused for a week.
+/// A script that prints the host's architecture, an executable directory and the cached copies. It removes copies
+/// unused for a week.
 const LOOK: &str = include_str!("inspect.sh");
 
-/// What is done once for each key, by whoever comes first, while others wait. Those who waited share a failure; who comes
-/// later tries again.
+/// Computes a value once per key. Concurrent callers wait and share the result. Failures are not cached.
 type Once<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
 
 fn once<K: Ord + Clone, T: Clone>(
@@ -28,10 +28,10 @@ fn once<K: Ord + Clone, T: Clone>(
     one.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
 }
 
-/// Sees to it that the program is on a host, for one run or for all, and says in which folder.
+/// Ensures that the program is on a host, and returns its directory. With `run`, the copy is private to that run.
 ///
 /// # Errors
-/// Why it can't be, and what to do about it.
+/// The reason and a remedy, if the upload fails.
 pub(super) fn on(destination: &str, run: Option<i64>) -> Result<String, String> {
     static FOLDERS: Once<(String, Option<i64>), String> = Mutex::new(BTreeMap::new());
     static PROGRAMS: Once<String, Arc<(String, Carried)>> = Mutex::new(BTreeMap::new());
@@ -53,9 +53,9 @@ pub(super) fn on(destination: &str, run: Option<i64>) -> Result<String, String> 
     })
 }
 
-/// Puts the program into its folder on a host, and sees that it runs there and is what this one is.
+/// Uploads the program, and verifies that it runs and has the same version.
 fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String> {
-    // Others may do the same at the same time. Who comes second moves a copy into the folder, which does no harm.
+    // Uploads may race. The loser just moves its copy into the existing directory, which is harmless.
     let new = format!("{folder}.{}", now());
     let line = format!(
         "umask 077; mkdir {new} || exit; tar -xf - -C {new} && mv {new} {folder}; rm -rf {new}; \
@@ -65,7 +65,7 @@ fn put(destination: &str, folder: &str, program: &Carried) -> Result<(), String>
     );
     let there = fed(client(destination).arg(in_sh(&line)), &program.archive("", &[])?)?;
     let here = printed(Command::new(THIS_PROGRAM).arg("--version"))?;
-    // The first word is whatever the program is called.
+    // The first word is the program's name, which may differ.
     let version = here.split_once(' ').map_or("", |(_, version)| version);
     if there.lines().any(|line| line.ends_with(version)) {
         return Ok(());

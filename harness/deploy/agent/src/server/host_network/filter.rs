@@ -1,11 +1,11 @@
-//! Cuts and losses on the network that a host is on: an nftables table of ours.
+//! Injects partitions and packet loss on a host's own network, with a private nftables table.
 //!
-//! The table is owned by the process that has made it (`flags owner`, Linux 5.12), a child of the agent. Whatever ends the
-//! agent ends that, too, and then the kernel removes the table: there is no clean-up code to forget. Other tables are never
-//! touched, and whoever flushes them doesn't touch this one.
+//! The table belongs to the `nft` process that created it (`flags owner`, Linux 5.12), a child of the agent. That
+//! process exits with the agent and the kernel then removes the table, so no cleanup is needed. Other tables are never
+//! modified, and flushing them leaves this one intact.
 //!
-//! What comes in vanishes without a word to anybody. Of what goes out, which is only looked at on the way to clients, the same is
-//! true of TCP; who sends datagrams is told that it may not (`EPERM`).
+//! Inbound packets are dropped silently. Outbound filtering, used only towards clients, is silent for TCP, but a UDP
+//! sender gets `EPERM`.
 
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, PipeReader, Write};
@@ -18,15 +18,15 @@ use serde_json::Value;
 use crate::command::fed;
 use crate::protocol::Way;
 
-/// Changes nothing, and fails where a table can't be had.
+/// A dry run that fails if the table cannot be created.
 const TRY: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet duress { flags owner; }; \
      add chain inet duress in { type filter hook input priority -300; }; \
      add rule inet duress in numgen random mod 100 < 1 drop'";
 
-/// What keeps a host from having such a table, if anything does. The command has a shell there carry out its last argument.
+/// The reason why a host cannot create the table, if any. `shell` must execute its last argument on that host.
 pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
     let said = fed(shell.arg("sh"), TRY.as_bytes()).err()?;
-    // Who can't be reached may have one.
+    // Other errors, such as an unreachable host, say nothing about nftables.
     let why = said.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
     let advice = match why {
         _ if why.contains("not found") => "; install the package `nftables` there",
@@ -37,18 +37,18 @@ pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
 }
 
 impl Way {
-    /// The chain that sees it, and the field by which it is known there.
+    /// The chain and the address field that match this flow.
     fn chain(self) -> (&'static str, &'static str) {
         if self.comes { ("in", "saddr") } else { ("out", "daddr") }
     }
 
-    /// The name of what counts the packets to which this has been done.
+    /// The name of this flow's counter for `action`.
     fn counter(self, what: &str) -> String {
         format!("{}-{}-{what}", self.chain().0, self.other)
     }
 }
 
-/// What can be done to packets, as their counters are called.
+/// The actions on packets, as used in counter names.
 const DROPPED: &str = "dropped";
 const LOST: &str = "lost";
 
@@ -56,7 +56,7 @@ const LOST: &str = "lost";
 #[derive(Debug)]
 pub(crate) struct Filter {
     table: String,
-    /// Where the host's SSH server listens: what passes there is never harmed, for by that the agent is told to heal.
+    /// The port of the host's SSH server. It is never filtered, because the request to heal arrives through it.
     ssh: u16,
     nft: Child,
     answers: BufReader<PipeReader>,
@@ -64,17 +64,17 @@ pub(crate) struct Filter {
 
 impl Drop for Filter {
     fn drop(&mut self) {
-        // It may have ended.
+        // The process may have exited already.
         let _ = self.nft.kill();
         let _ = self.nft.wait();
     }
 }
 
 impl Filter {
-    /// A table with this name, in which nothing is done yet. Nor will anything ever be to what passes the port `ssh`.
+    /// Creates an empty table. Traffic on the port `ssh` will always be exempt.
     ///
     /// # Errors
-    /// What is missing, or why it is refused.
+    /// If `nft` is missing or the kernel refuses.
     pub(crate) fn new(table: &str, ssh: u16) -> Result<Filter, Error> {
         let (answers, said) = std::io::pipe().map_err(Error::failed)?;
         let errors = said.try_clone().map_err(Error::failed)?;
@@ -82,7 +82,7 @@ impl Filter {
         nft.args(["-c", "PATH=$PATH:/usr/sbin:/sbin exec nft --json --interactive"]);
         let nft = nft.stdin(Stdio::piped()).stdout(said).stderr(errors).spawn().map_err(Error::failed)?;
         let mut filter = Filter { table: table.into(), ssh, nft, answers: BufReader::new(answers) };
-        // Before anything else that looks at packets, so that all of them are counted.
+        // Hook in before other filters, so that every packet is counted.
         filter.say(&format!(
             "add table inet {table} {{ flags owner; }}; \
              add chain inet {table} in {{ type filter hook input priority -300; }}; \
@@ -91,13 +91,13 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Does something, all at one moment, and returns what is in the table then. After an error it is of no more use.
+    /// Executes commands atomically and returns the table's contents. The filter is unusable after an error.
     fn say(&mut self, commands: &str) -> Result<Vec<Value>, Error> {
         let refused = |why: String| Error::failed(format!("nft: {}", why.trim()));
         let stdin = self.nft.stdin.as_mut().ok_or_else(|| refused("it has ended".into()))?;
         let table = &self.table;
-        // A line is a transaction. Nothing is said about one that succeeds, so it is asked. (Of a table with an owner nft
-        // 1.0.6 says what is no JSON, so it is asked for what is in there.)
+        // Each line is a transaction, and prints nothing on success, so follow it with a listing. nft 1.0.6 prints
+        // invalid JSON for a table with an owner, so list the chains and counters instead.
         let lists = [
             format!("chain inet {table} in"),
             format!("chain inet {table} out"),
@@ -114,13 +114,13 @@ impl Filter {
         Ok(all)
     }
 
-    /// Sets what is done to packets, instead of all that was done before.
+    /// Replaces all rules.
     ///
     /// # Errors
     /// If the kernel refuses.
     pub(crate) fn set(&mut self, rules: &[(Way, Rule)]) -> Result<(), Error> {
         let Filter { table, ssh, .. } = &self;
-        // Counters stay, and go on.
+        // Flushing keeps the counters.
         let mut commands = format!(
             "flush table inet {table}; add rule inet {table} in tcp dport {ssh} accept; \
              add rule inet {table} out tcp sport {ssh} accept"
@@ -131,7 +131,7 @@ impl Filter {
                 let (counter, by_chance) = (way.counter(what), format!("numgen random mod {ALL} < {share}"));
                 let by_chance = if share == ALL { "" } else { &by_chance };
                 if share > 0 {
-                    // Writing to a text can't fail.
+                    // Writing to a `String` cannot fail.
                     let _ = write!(
                         commands,
                         "; add counter inet {table} {counter}; add rule inet {table} {chain} ip {field} {} {by_chance} \
@@ -144,10 +144,10 @@ impl Filter {
         self.say(&commands).map(drop)
     }
 
-    /// What the kernel does on these ways, and has done so far.
+    /// Reads each flow's active rule and counters from the kernel.
     ///
     /// # Errors
-    /// If it can't be asked.
+    /// If `nft` fails.
     pub(crate) fn look(&mut self, ways: &[Way]) -> Result<Vec<(Rule, Counters)>, Error> {
         let there = self.say("")?;
         let counted = |counter: &str| {

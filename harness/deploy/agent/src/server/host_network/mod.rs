@@ -1,4 +1,4 @@
-//! What an agent does about the network that its host is on.
+//! Handles the requests that concern a host's own network.
 
 pub(crate) mod filter;
 mod probes;
@@ -16,19 +16,19 @@ use self::probes::Probes;
 use crate::protocol::{OfNetwork, said};
 use crate::sync::lock;
 
-/// The network as one host has it.
+/// One host's packet filter and probe socket.
 #[derive(Debug, Default)]
 pub(crate) struct HostNetwork {
-    /// None before the first packet is to be harmed: that may be never.
+    /// Created on first use, since many runs never need it.
     filter: Mutex<Option<Filter>>,
     probes: OnceLock<Probes>,
 }
 
 impl HostNetwork {
-    /// Does what is asked. The table is called after the folder that the agent has for the run.
+    /// Handles a request. The nftables table is named after the run directory `folder`.
     ///
     /// # Errors
-    /// If that can't be done here.
+    /// If the request fails on this host.
     pub(crate) fn answer(&self, what: OfNetwork, folder: &Path) -> Result<Vec<u8>, Error> {
         let probes = || self.probes.get().ok_or_else(|| Error::failed("it has no address yet"));
         match what {
@@ -39,7 +39,7 @@ impl HostNetwork {
                     let taken = "is another run, or another of its nodes, at work on this host?";
                     Error::failed(format!("probes can't be heard at {address}:{PROBE_PORT}: {e}; {taken}"))
                 })?;
-                // It is asked once.
+                // The controller sends this request only once.
                 let _ = self.probes.set(probes);
                 said(&address)
             }
@@ -61,13 +61,13 @@ impl HostNetwork {
             }
         };
         let done = f(&mut filter);
-        // After an error it is of no more use, and what it did is undone with it.
+        // Discard the filter after an error, which also removes its rules.
         *known = done.is_ok().then_some(filter);
         done
     }
 }
 
-/// Where SSH has reached this host, as its server tells.
+/// The local address of the SSH connection, from `SSH_CONNECTION`.
 fn reached_at() -> Result<SocketAddrV4, String> {
     let told = std::env::var("SSH_CONNECTION").unwrap_or_default();
     let mut told = told.split(' ').skip(2);
@@ -81,7 +81,7 @@ fn reached_at() -> Result<SocketAddrV4, String> {
     }
 }
 
-/// The address from which this host reaches others. Nothing is sent for that.
+/// The source address that this host uses to reach `others`. No packet is sent.
 fn reaches_from(others: &[Ipv4Addr]) -> Result<Ipv4Addr, String> {
     let mut found: Vec<IpAddr> = Vec::new();
     for other in others {

@@ -1,4 +1,4 @@
-//! Datagrams that hosts send each other on their own network, to see what becomes of them.
+//! UDP probes that measure the links of the hosts' own network.
 
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -14,30 +14,30 @@ use crate::protocol::Arrival;
 use crate::sync::lock;
 use crate::time::now;
 
-/// So many are sent before others get a turn: few enough for a socket's buffer.
+/// The number of probes sent between pauses. They must fit in a socket buffer.
 const BURST: u32 = 32;
-/// How long that turn is.
+/// The pause that lets receivers catch up.
 const PAUSE: Duration = Duration::from_millis(1);
-/// More than are ever sent in a volley; whatever comes beyond that is somebody else's.
+/// Exceeds the size of any burst, so further arrivals are not ours.
 const MOST: usize = 1 << 18;
 
-/// What a datagram says; the rest of it is empty.
+/// The header of a probe. The rest is padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Datagram {
     ours: [u8; 8],
     volley: u64,
     from: usize,
     shot: u32,
-    /// When it was sent, by the clock there.
+    /// The send time, by the sender's clock.
     at: i64,
 }
 
 const OURS: [u8; 8] = *b"duress-u";
 
-/// The volley that is listened to, and what has come of it.
+/// The ID of the burst being recorded, and its arrivals.
 type Heard = Mutex<(u64, Vec<Arrival>)>;
 
-/// Where a host sends datagrams from, and hears those of others.
+/// A host's socket for sending and receiving probes.
 #[derive(Debug)]
 pub(crate) struct Probes {
     socket: UdpSocket,
@@ -45,27 +45,27 @@ pub(crate) struct Probes {
 }
 
 impl Probes {
-    /// At this address of the host.
+    /// Binds the probe port and starts receiving.
     ///
     /// # Errors
-    /// If it isn't the host's, or somebody else has the port.
+    /// If the address is not local, or the port is in use.
     pub(crate) fn new(address: Ipv4Addr) -> io::Result<Probes> {
         let socket = UdpSocket::bind((address, PROBE_PORT))?;
         let (listening, heard) = (socket.try_clone()?, Arc::<Heard>::default());
         let hears = heard.clone();
-        // As long as there is an agent.
+        // This thread runs until the agent exits.
         thread::spawn(move || listen(&listening, &hears));
         Ok(Probes { socket, heard })
     }
 
-    /// Sends all shots to each of these hosts. What can't be sent counts as sent.
+    /// Sends a burst to each address. A probe that fails to send counts as lost.
     pub(crate) fn fire(&self, volley: u64, from: usize, to: &[Ipv4Addr], shots: &Shots) {
         let mut bytes = vec![0; shots.size];
         let mut sent = 0;
         for shot in 0..shots.count {
             for other in to {
                 let datagram = Datagram { ours: OURS, volley, from, shot, at: now() };
-                // There is room for it in the smallest.
+                // The header fits in the smallest allowed probe.
                 let _ = postcard::to_slice(&datagram, &mut bytes);
                 let _ = self.socket.send_to(&bytes, (*other, PROBE_PORT));
                 sent += 1;
@@ -77,7 +77,7 @@ impl Probes {
         }
     }
 
-    /// What has come of the last volley. From now on this one is listened to.
+    /// Returns the arrivals of the previous burst, and starts recording the given one.
     pub(crate) fn hear(&self, volley: u64) -> Vec<Arrival> {
         std::mem::replace(&mut *lock(&self.heard), (volley, Vec::new())).1
     }
@@ -86,7 +86,7 @@ impl Probes {
 fn listen(socket: &UdpSocket, heard: &Heard) {
     let mut buffer = [0; 1 << 11];
     loop {
-        // An error is about what was sent before: nobody may have been there.
+        // Errors refer to earlier sends, for example to a closed port.
         let Ok((length, _)) = socket.recv_from(&mut buffer) else { continue };
         let Ok((datagram, _)) = postcard::take_from_bytes::<Datagram>(&buffer[..length]) else { continue };
         let Datagram { ours, volley, from, shot, at } = datagram;

@@ -1,6 +1,5 @@
-//! A slowed process: it is stopped and goes on again in every slice of time, so that it runs for a
-//! share of the time only, and for no longer at a stretch. (A CPU quota by control groups does the
-//! same, but only few machines let a user have one.)
+//! Throttles a process by stopping and resuming it once per time slice. A cgroup CPU quota would do the same, but is
+//! rarely available to unprivileged users.
 
 use std::io;
 use std::sync::Arc;
@@ -13,15 +12,15 @@ use duress_deploy_api::{ProcessState, Slowness, Watched};
 use super::{Held, Process, lock};
 use crate::DeployError;
 
-/// How often the state of a process is looked at when it is watched.
+/// How often a process's state is sampled.
 const LOOK: Duration = Duration::from_millis(1);
-/// All of a slice, in parts per million.
+/// A whole slice, in parts per million.
 const ALL: u32 = 1_000_000;
 
-/// Somebody who slows a process. Dropping it lets the process run freely a little later.
+/// A thread that throttles a process. Dropping it ends the throttling asynchronously.
 #[derive(Debug)]
 pub(super) struct Slow {
-    /// In parts per million.
+    /// The fraction of each slice that the process runs, in parts per million.
     share: Arc<AtomicU32>,
     slice: Duration,
     over: Arc<AtomicBool>,
@@ -50,7 +49,7 @@ impl Slow {
                 }
                 number += 1;
                 sleep_until(slice * number);
-                // Whoever was late doesn't make up for it by shorter slices.
+                // After a late wakeup, skip the missed slices instead of catching up.
                 number = number.max((began.elapsed().as_nanos() / slice.as_nanos().max(1)) as u32);
             }
             doze(false);
@@ -59,11 +58,11 @@ impl Slow {
         Ok(Slow { share: parts, slice, over, thread: Some(thread) })
     }
 
-    /// Lets the process run freely; when this returns it does.
+    /// Ends the throttling and waits for the thread to exit.
     fn stop(mut self) {
         self.over.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            // It does nothing that can panic.
+            // The thread cannot panic.
             let _ = thread.join();
         }
     }
@@ -76,11 +75,11 @@ impl Drop for Slow {
 }
 
 impl Process {
-    /// Lets it run for a share of the time only, until told otherwise; `None` lets it run freely, and
-    /// returns when it does. One that is [paused](Process::pause) stays so.
+    /// Throttles the process to a duty cycle. `None` removes the throttle and waits for that to take effect. A
+    /// [paused](Process::pause) process stays paused.
     ///
     /// # Errors
-    /// If no thread can be had for it.
+    /// If the throttling thread cannot be spawned.
     pub fn slow(&self, slowness: Option<Slowness>) -> Result<(), DeployError> {
         let mut slow = lock(&self.slow);
         match (slow.as_ref(), slowness) {
@@ -98,7 +97,7 @@ impl Process {
         Ok(())
     }
 
-    /// Looks at it for so long; blocks.
+    /// Samples the process's activity, blocking for `duration`.
     pub fn watch(&self, duration: Duration) -> Watched {
         let (began, before) = (Instant::now(), self.cpu_time());
         let (mut looks, mut stopped) = (0_u32, 0_u32);
