@@ -16,51 +16,50 @@ use thiserror::Error;
 #[cfg(feature = "runtime")]
 use crate::programs::AsPrograms;
 
-/// A target with all that runs it.
+/// A target together with the means to run it.
 pub trait Kit: Send + Sync {
-    /// What it says of itself.
+    /// The target's name, options and guarantees.
     fn target(&self) -> &'static dyn Target;
 
-    /// Whether its nodes are machines, which can be simulated.
+    /// The state-machine adapter, if the nodes are state machines and can therefore be simulated.
     fn machines(&self) -> Option<&dyn AsMachines> {
         None
     }
 
-    /// Whether its nodes are programs that know nothing of Duress.
+    /// The program adapter, if the nodes are unmodified external programs.
     #[cfg(feature = "runtime")]
     fn programs(&self) -> Option<&dyn AsPrograms> {
         None
     }
 
-    /// Scenarios to begin from, for `duress init`.
+    /// Scenario templates for `duress init`.
     fn starts(&self) -> &'static [Start] {
         &[]
     }
 }
 
-/// A scenario to begin from.
+/// A scenario template.
 #[derive(Clone, Copy, Debug)]
 pub struct Start {
-    /// What a user calls it: one word.
+    /// The one-word name by which users select the template.
     pub kind: &'static str,
-    /// What it is, in half a sentence.
+    /// A short description.
     pub about: &'static str,
-    /// The folder that its files name as their own, with a slash at its end.
+    /// The directory prefix that paths in the template use, with a trailing slash.
     pub folder: &'static str,
-    /// Its files by their names; the first is the scenario.
+    /// File names and contents. The first file is the scenario.
     pub files: &'static [(&'static str, &'static str)],
 }
 
 /// A target whose nodes are machines.
 pub trait AsMachines: Send + Sync {
-    /// The configuration of its machines that options ask for, as a node's process takes it; what is
-    /// drawn at random is drawn from `seed`.
+    /// Builds the machine configuration that is passed to node processes. Random choices derive from `seed`.
     fn config(&self, options: &Opts, seed: u64) -> serde_json::Value;
 
-    /// Runs a node in this process, until it is told to end or its disk fails.
+    /// Runs a node in this process until shutdown or a disk failure.
     ///
     /// # Errors
-    /// If it can't start, or its disk fails.
+    /// If the node cannot start or its disk fails.
     #[cfg(feature = "runtime")]
     fn run_node(&self, config: NodeConfig, control: Option<UnixStream>) -> Result<(), NodeError>;
 
@@ -80,7 +79,7 @@ pub trait AsMachines: Send + Sync {
         Ok(self.explored(options, facts, seed))
     }
 
-    /// The same machines for the simulated world.
+    /// Creates the machines for the simulator.
     fn simulated(&self) -> Box<dyn Simulated>;
 
     /// Whether the machines can be copied, as the `adversary` fault requires.
@@ -89,10 +88,9 @@ pub trait AsMachines: Send + Sync {
     }
 }
 
-/// Machines for the simulated world, of one target in any configuration. What one run needed, the next
-/// uses again.
+/// Builds a target's simulated nodes in any configuration, reusing allocations between runs.
 pub trait Simulated: Send {
-    /// The fleet of a run.
+    /// Returns the type-erased nodes for a run.
     fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn Fleet;
 }
 

@@ -1,7 +1,7 @@
 //! Target adapters, which connect a target to the simulator, the runtime and the model checker.
 //!
 //! The harness sees every target as a [`Kit`]. [`Machines`] implements that trait for any
-//! [`Protocol`](duress_target_api::Protocol). Targets whose nodes are external programs implement `AsPrograms`.
+//! [`Protocol`](duress_target_api::Protocol). Targets whose nodes are external programs implement `ProgramAdapter`.
 //!
 //! | feature | adds |
 //! |---|---|

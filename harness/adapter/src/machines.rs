@@ -18,12 +18,12 @@ use duress_target_api::{CloneFn, ModelCheckable, Protocol};
 use crate::capabilities::NotModelCheckable;
 use crate::capabilities::{AsMachines, Kit, Simulated};
 
-/// The kit of a machine that is a target.
+/// The [`Kit`] for a state machine.
 pub struct Machines<P>(PhantomData<fn() -> P>);
 
 impl<P> Machines<P> {
     /// Registers `P`, which must be [`ModelCheckable`].
-    #[expect(clippy::new_without_default, reason = "kits are statics")]
+    #[expect(clippy::new_without_default, reason = "adapters are statics")]
     pub const fn new() -> Machines<P> {
         Machines(PhantomData)
     }
@@ -113,7 +113,7 @@ fn config_json<P: Protocol>(options: &Opts, seed: u64) -> serde_json::Value {
     serde_json::to_value(P::config(options, seed)).expect("a configuration is plain data")
 }
 
-/// The fleet of the last run, for the next.
+/// Caches the nodes of the previous run for reuse.
 struct Fleets<P: Protocol> {
     last: Option<Typed<P, Clients>>,
     clone: CloneFn<P>,

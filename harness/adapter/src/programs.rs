@@ -1,8 +1,8 @@
-//! Targets whose nodes are programs that know nothing of Duress.
+//! Targets whose nodes are unmodified external programs.
 //!
-//! Each node has an *attendant*: a process of this same program on the same host, which sees whether the
-//! node is ready and what it is, and speaks for it over the control channel, in JSON. Client hosts are
-//! those of [`duress_runtime::client_host`], with somebody else to ask the target.
+//! Each node has a *monitor*: a Duress process on the same host that polls the node's readiness and role and reports
+//! them as JSON over the control channel. Client hosts run [`duress_runtime::client_host`] with a target-specific
+//! client.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -23,67 +23,67 @@ pub struct Hosts<'a> {
     pub clients: &'a [Ipv4Addr],
 }
 
-/// Where a node is to run.
+/// A node's position in the cluster and its data directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// Itself and the others.
+    /// All hosts, including this node's.
     pub hosts: Hosts<'a>,
-    /// Which of them it is.
+    /// The node's index in `hosts.nodes`.
     pub node: usize,
-    /// Where it keeps its data: on a disk that faults may hit. The directory above is the harness's, and
-    /// has the node's `log`.
+    /// The data directory, which is subject to disk faults. Its parent belongs to the harness and contains the node's
+    /// `log`.
     pub data: &'a Path,
 }
 
-/// What a node's host has to be made from.
+/// The container image for a node's host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Image {
     /// The node.
     pub node: Host,
     /// The image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
     pub image: String,
-    /// If it is to be built first: the arguments that an engine's `build` takes for that, beside its name.
+    /// Arguments to the container engine's `build` command, excluding the image name, if the image must be built first.
     pub build: Vec<String>,
-    /// Further names by which other nodes find it.
+    /// Additional host names by which other nodes reach this node.
     pub names: Vec<String>,
 }
 
-/// How to start a node, and who attends to it.
+/// The launch specification of a node and its monitor.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Program {
-    /// What to execute.
+    /// The executable.
     pub program: PathBuf,
     /// The arguments after the program's name.
     pub args: Vec<OsString>,
     /// Added to the environment.
     pub env: Vec<(OsString, OsString)>,
-    /// Where it runs.
+    /// The working directory.
     pub working_dir: PathBuf,
-    /// What its attendant needs to know.
+    /// The node monitor's configuration.
     pub attendant: serde_json::Value,
-    /// The signal by which it is asked to end.
+    /// The signal that requests a graceful shutdown.
     pub stop: i32,
-    /// How long it may take until it has.
+    /// The timeout for a graceful shutdown.
     pub stops_within: Duration,
-    /// If it is not a program but what its host's image runs: what [`AsPrograms::contained`] needs to know.
+    /// The configuration for [`AsPrograms::contained`], if the node runs its image's entrypoint instead of `program`.
     pub contained: Option<serde_json::Value>,
 }
 
-/// What an attendant says of its node.
+/// A node monitor's report about its node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Said {
-    /// It is ready.
+    /// The node is ready.
     Ready,
-    /// What it is.
+    /// The node's role and status.
     Report(NodeReport),
-    /// Something else of it.
+    /// A target-specific observation.
     Fact(Fact),
-    /// So many messages it has sent to others in this life.
+    /// The number of messages sent to peers in this incarnation.
     Sent(u64),
 }
 
-/// What an attendant reports about the commands around its node. Sent on the same channel as [`Said`].
+/// A node monitor's report about auxiliary commands. Sent on the same channel as [`Said`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -105,22 +105,22 @@ pub enum Notice {
 
 /// A target whose nodes are programs.
 pub trait AsPrograms: Send + Sync {
-    /// How to start a node with these options; what the program needs beside its data is made.
+    /// Returns the launch specification of a node, and creates any files that it needs besides its data.
     ///
     /// # Errors
-    /// If that can't be made, in words.
+    /// If the files cannot be created.
     fn node(&self, options: &Opts, place: &Place<'_>) -> Result<Program, String>;
 
-    /// The images that nodes can't do without, for each of them; none if their hosts can be any.
+    /// The image that each node requires. Empty if the nodes can run on any host.
     ///
     /// # Errors
-    /// If the options don't say, in words.
+    /// If the options do not determine the images.
     fn images(&self, _options: &Opts) -> Result<Vec<Image>, String> {
         Ok(Vec::new())
     }
 
-    /// Becomes what the image of this host runs; `image` says how it is started, if this host has one. Returns only if
-    /// that can't be done.
+    /// Replaces this process with the entrypoint of the host's image. `image` describes how to start the image, if the
+    /// host has one. Returns only on failure, with an error message.
     fn contained(&self, _config: serde_json::Value, _image: Option<String>) -> String {
         "these nodes are in no images".into()
     }
@@ -140,10 +140,10 @@ pub trait AsPrograms: Send + Sync {
         self.clients(options, &Hosts { nodes: &hosts.nodes[..serving], clients: hosts.clients })
     }
 
-    /// What client hosts need to know of these nodes.
+    /// The configuration with which client hosts reach these nodes.
     ///
     /// # Errors
-    /// If it can't be written, in words.
+    /// If the configuration cannot be written.
     fn clients(&self, options: &Opts, hosts: &Hosts<'_>) -> Result<serde_json::Value, String>;
 
     /// Whether the client is tested with a write, a read and compare-and-sets before a register workload.
@@ -151,7 +151,7 @@ pub trait AsPrograms: Send + Sync {
         false
     }
 
-    /// Whether a node may end by itself.
+    /// Whether a node is allowed to exit on its own.
     fn may_end(&self, options: &Opts) -> bool;
 
     /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
@@ -165,15 +165,15 @@ pub trait AsPrograms: Send + Sync {
         Vec::new()
     }
 
-    /// Attends to a node until the control channel ends. Blocks.
+    /// Monitors a node. Blocks until the control channel closes.
     ///
     /// # Errors
-    /// If that can't be done, in words.
+    /// If the monitor cannot run.
     fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
 
-    /// Runs the clients of a client host until the control channel ends. Blocks.
+    /// Runs the clients of a client host. Blocks until the control channel closes.
     ///
     /// # Errors
-    /// If that can't be done, in words.
+    /// If the clients cannot run.
     fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
 }

@@ -1,10 +1,9 @@
-//! The client's side of a target, as a pure state machine: which node to ask, when to follow a
-//! redirect, when to try again, when to give up, and above all what may be concluded.
+//! The client side of a target as a pure state machine: node selection, redirects, retries, timeouts and classification
+//! of the outcome.
 //!
-//! It does no IO: the real client and the simulated one drive the same [`Call`]. The rule it
-//! exists to keep is that *unknown never becomes failed*: once a request may have reached a node
-//! and no definite answer came back, the outcome is [`Outcome::Unknown`], whatever later attempts
-//! say, unless the service applies a repeated request at most once and a later attempt succeeds.
+//! Real and simulated clients drive the same sans-IO [`Call`]. Its invariant is that *unknown never becomes failed*.
+//! Once a request may have reached a node without a definite response, the outcome is [`Outcome::Unknown`] regardless
+//! of later attempts, unless the service deduplicates requests and a later attempt succeeds.
 
 use std::time::Duration;
 
@@ -12,65 +11,65 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
 
-/// What an answer means for the call, told by the service's own response type.
+/// The classification of a response, provided by the service's response type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Disposition {
-    /// The operation took effect and this is its answer.
+    /// The operation took effect.
     Ok,
-    /// The operation certainly did not take effect, and asking again would not help.
+    /// The operation definitely did not take effect, and a retry would not help.
     Fail,
-    /// This attempt certainly had no effect; ask this node instead.
+    /// This attempt had no effect. Retry on the given node.
     Redirect(NodeId),
-    /// This attempt certainly had no effect; it may go better later or elsewhere.
+    /// This attempt had no effect. A retry may succeed later or on another node.
     Retry,
     /// This attempt may or may not have taken effect.
     Unknown,
 }
 
-/// A service's answers, as the client machine needs to read them.
+/// A response that a [`Call`] can classify.
 pub trait Answer {
-    /// What this answer means for the call.
+    /// Classifies the response.
     fn disposition(&self) -> Disposition;
 }
 
-/// How a client goes about its calls.
+/// A client's timeout and retry policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// How long a call may take in all.
+    /// The timeout for the whole call, including retries.
     pub timeout: Duration,
-    /// How long one attempt waits for its answer before it counts as unknown.
+    /// The timeout after which a single attempt becomes indeterminate.
     pub attempt_timeout: Duration,
-    /// How many requests a call may send at most, redirects included.
+    /// The maximum number of requests per call, including redirects.
     pub max_attempts: u32,
     /// The pause before a retry; redirects are followed at once.
     pub backoff: Duration,
     /// The service applies a repeated request at most once, so an unknown attempt may be repeated.
     pub exactly_once: bool,
-    /// Try other nodes on a retry; otherwise the call stays with its node (redirects apart).
+    /// Whether retries rotate through the nodes. If false, only a redirect changes the node.
     pub roam: bool,
 }
 
-/// What happened to the attempt in progress.
+/// An input to a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event<A> {
     /// The node answered.
     Answered(A),
     /// No connection could be made, so the request was certainly not sent.
     NotSent,
-    /// The connection broke, or the attempt's time ran out, after the request may have been sent.
+    /// The connection broke or the attempt timed out. The request may have been sent.
     Lost,
-    /// The pause asked for by [`Action::Pause`] is over.
+    /// The backoff requested by [`Action::Pause`] has elapsed.
     Paused,
 }
 
-/// What the driver does next.
+/// The driver's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action<A> {
     /// Send the request to this node and wait at most this long for its answer.
     Send {
-        /// Whom to ask.
+        /// The destination node.
         to: NodeId,
-        /// After this long without an answer the event is [`Event::Lost`].
+        /// The timeout after which the driver reports [`Event::Lost`].
         within: Duration,
     },
     /// Wait, then report [`Event::Paused`].
@@ -79,22 +78,22 @@ pub enum Action<A> {
     Done(Outcome<A>),
 }
 
-/// How a call ended.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<A> {
-    /// It took effect.
+    /// The operation took effect.
     Ok {
         /// The answer.
         answer: A,
-        /// The node that gave it.
+        /// The responding node.
         node: NodeId,
     },
-    /// It certainly did not take effect.
+    /// The operation definitely did not take effect.
     Failed {
         /// The last answer, if any node gave one.
         answer: Option<A>,
     },
-    /// Nobody knows.
+    /// The operation may or may not have taken effect.
     Unknown {
         /// The last answer, if any node gave one.
         answer: Option<A>,
@@ -106,7 +105,7 @@ pub enum Outcome<A> {
 pub struct Call {
     policy: Policy,
     nodes: u16,
-    /// Where the next attempt goes.
+    /// The destination of the next attempt.
     at: NodeId,
     started: Duration,
     attempts: u32,
@@ -115,25 +114,24 @@ pub struct Call {
 }
 
 impl Call {
-    /// Starts a call at time `now` of the client's monotonic clock, asking `first` among nodes
-    /// `0..nodes`.
+    /// Starts a call at `now` on the client's monotonic clock. The first attempt goes to `first`, in `0..nodes`.
     pub fn start<A>(policy: Policy, nodes: u16, first: NodeId, now: Duration) -> (Call, Action<A>) {
         let mut call = Call { policy, nodes: nodes.max(1), at: first, started: now, attempts: 0, tainted: false };
         let action = call.attempt(now, None);
         (call, action)
     }
 
-    /// The node asked last: a good first choice for the client's next call.
+    /// The most recently tried node, which is a good first choice for the next call.
     pub fn node(&self) -> NodeId {
         self.at
     }
 
-    /// How many requests have been sent.
+    /// The number of requests sent.
     pub fn attempts(&self) -> u32 {
         self.attempts
     }
 
-    /// What to do after `event`.
+    /// Handles `event` and returns the next action.
     pub fn on<A: Answer>(&mut self, event: Event<A>, now: Duration) -> Action<A> {
         match event {
             Event::Paused => self.attempt(now, None),
@@ -141,7 +139,7 @@ impl Call {
             Event::Lost => self.unknown(None, now),
             Event::Answered(answer) => match answer.disposition() {
                 Disposition::Ok => Action::Done(Outcome::Ok { answer, node: self.at }),
-                // A definite refusal of this attempt says nothing of an earlier one.
+                // An earlier attempt may have taken effect even though this one failed.
                 Disposition::Fail if self.tainted => Action::Done(Outcome::Unknown { answer: Some(answer) }),
                 Disposition::Fail => Action::Done(Outcome::Failed { answer: Some(answer) }),
                 Disposition::Redirect(to) if to.0 < self.nodes && to != self.at => {

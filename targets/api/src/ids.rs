@@ -21,7 +21,7 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// Names a client request that waits for its [`Effect::Respond`](crate::Effect::Respond). Chosen by the driver, unique
-/// within one life of a node.
+/// Identifies a client request awaiting its [`Effect::Respond`](crate::Effect::Respond). Assigned by the driver and
+/// unique within one incarnation of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u64);

@@ -1,4 +1,4 @@
-//! What must be durable before what may be said.
+//! Defers effects until the log writes that they depend on are durable.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -6,12 +6,10 @@ use std::ops::{Deref, DerefMut};
 
 use crate::{Effect, Effects, Machine};
 
-/// A machine's view of its log: counts what was written, and holds effects until what they speak
-/// of is on disk.
+/// Tracks a machine's log writes and holds effects back until the preceding writes are durable.
 ///
-/// A machine keeps one in its state, writes through it, and hands every
-/// [`Input::Durable`](crate::Input::Durable) to [`durable`](Journal::durable). Held effects leave
-/// in the order in which they were held.
+/// A machine stores a journal in its state, writes through it, and passes every
+/// [`Input::Durable`](crate::Input::Durable) to [`durable`](Journal::durable). Held effects are released in FIFO order.
 #[derive(Clone, Debug)]
 pub struct Journal<M: Machine> {
     written: u64,
@@ -54,8 +52,7 @@ impl<M: Machine> Default for Journal<M> {
 }
 
 impl<M: Machine> Journal<M> {
-    /// Appends a record. Nothing may yet be said that relies on it; see
-    /// [`when_durable`](Journal::when_durable).
+    /// Appends a record. Effects that depend on the record must go through [`when_durable`](Journal::when_durable).
     pub fn append(&mut self, record: M::Record, effects: &mut Effects<M>) {
         self.written += 1;
         effects.push(Effect::Append { record });
@@ -67,7 +64,7 @@ impl<M: Machine> Journal<M> {
         effects.push(Effect::Rewrite { records });
     }
 
-    /// Lets `effect` go once everything written so far is durable: at once if it already is.
+    /// Emits `effect` once all writes so far are durable, which may be immediately.
     pub fn when_durable(&mut self, effect: Effect<M>, effects: &mut Effects<M>) {
         if self.durable == self.written {
             effects.push(effect);
@@ -77,7 +74,7 @@ impl<M: Machine> Journal<M> {
         self.sync(effects);
     }
 
-    /// Asks for everything written so far to be made durable, if nobody has asked yet.
+    /// Requests a sync of all writes so far, unless one has already been requested.
     pub fn sync(&mut self, effects: &mut Effects<M>) {
         if self.synced < self.written {
             self.synced = self.written;
@@ -85,7 +82,7 @@ impl<M: Machine> Journal<M> {
         }
     }
 
-    /// Everything up to the `through`-th write is on disk: lets go what waited for it.
+    /// Marks the first `through` writes as durable and releases the effects that waited for them.
     pub fn durable(&mut self, through: u64, effects: &mut Effects<M>) {
         self.durable = self.durable.max(through.min(self.written));
         while self.held.front().is_some_and(|(position, _)| *position <= self.durable) {
@@ -95,7 +92,7 @@ impl<M: Machine> Journal<M> {
         }
     }
 
-    /// How many writes there were in this life of the node; the position of the latest one.
+    /// The number of writes in this incarnation, which is also the position of the latest write.
     pub fn written(&self) -> u64 {
         self.written
     }
@@ -111,11 +108,11 @@ impl<M: Machine> Journal<M> {
     }
 }
 
-/// A [`Journal`] of a machine whose whole state is a few records: when the log has got long it is written anew.
+/// A [`Journal`] that compacts the log automatically, for machines whose whole state fits in a few records.
 #[derive(Clone, Debug)]
 pub struct ShortJournal<M: Machine> {
     journal: Journal<M>,
-    /// How many records the log has.
+    /// The number of records in the log.
     records: usize,
 }
 
@@ -148,15 +145,15 @@ impl<M: Machine> Default for ShortJournal<M> {
 }
 
 impl<M: Machine> ShortJournal<M> {
-    /// A log has no more records than this.
+    /// The log length that triggers compaction.
     const LONGEST: usize = 4_096;
 
-    /// The log had so many records when the node was started.
+    /// Sets the number of records recovered at startup.
     pub fn recovered(&mut self, records: usize) {
         self.records = records;
     }
 
-    /// Appends a record, or writes the log anew as `state` has it, in which the record counts already.
+    /// Appends a record or, if the log is full, replaces the log with `state()`, which must already reflect the record.
     pub fn note(&mut self, record: M::Record, state: impl FnOnce() -> Vec<M::Record>, effects: &mut Effects<M>) {
         self.records += 1;
         if self.records < ShortJournal::<M>::LONGEST {

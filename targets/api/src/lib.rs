@@ -1,20 +1,17 @@
-//! The sans-IO contract of a bundled node.
+//! The sans-IO contract for state-machine targets.
 //!
-//! A node is a pure state machine: `(state, input, clock reading) → (state, effects)`. It does no
-//! IO, reads no clock, draws no random numbers and iterates no hash map, so the same type runs
-//! as a real process, in the simulator and under a model checker, and a run of it can be replayed
-//! exactly. This crate knows nothing of any of the three, nor of any protocol.
+//! A node is a pure state machine: `(state, input, clock reading) → (state, effects)`. It does no IO, reads no clock,
+//! draws no random numbers and iterates no hash map. The same type therefore runs as a real process, in the simulator
+//! and under a model checker, and runs replay exactly. This crate is independent of those drivers and of any protocol.
 //!
-//! - [`Machine`] is the contract; [`Input`] and [`Effect`] are its two vocabularies.
-//! - [`Journal`] keeps the one ordering rule that matters: what must be durable before what may
-//!   be said.
-//! - [`Network`] has machines talk to each other in tests.
-//! - [`wal`] is the byte format of the log, shared by every driver so that recovery is the same
-//!   code everywhere.
-//! - [`Protocol`] makes a machine a target, whose clients speak the words of histories.
-//! - [`Explored`] is what a model checker may be told besides.
-//! - [`Tampering`] has a node lie, or see messages in the worst order.
-//! - [`client`] is the client's side: redirects, timeouts and retries, as a pure state machine.
+//! - [`Machine`] is the contract: it consumes [`Input`]s and emits [`Effect`]s.
+//! - [`Journal`] defers effects until the writes that they depend on are durable.
+//! - [`Network`] connects machines in tests.
+//! - [`wal`] is the log format. All drivers share it, and so use the same recovery code.
+//! - [`Protocol`] makes a machine a target by mapping history operations to requests.
+//! - [`Explored`] holds optional hints for the model checker.
+//! - [`Tampering`] injects Byzantine messages and adversarial delivery order.
+//! - [`client`] implements client redirects, timeouts and retries as a pure state machine.
 
 pub mod client;
 mod ids;

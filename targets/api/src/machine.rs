@@ -9,13 +9,13 @@ use serde::de::DeserializeOwned;
 
 use crate::{NodeId, Observation, RequestId, Role, Status, wal};
 
-/// What the node's two clocks show when an input is handled. Either may be skewed.
+/// The node's two clocks at the time of an input. Either may be skewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reading {
     /// Wall clock: time since the Unix epoch. May jump either way.
     pub wall: Duration,
-    /// Monotonic clock: time since an origin of the node's own. Never goes backwards within one
-    /// life of a node; means nothing to another node or another life.
+    /// Monotonic clock: time since an arbitrary origin. Never decreases within an incarnation, and is not comparable
+    /// across nodes or incarnations.
     pub monotonic: Duration,
 }
 
@@ -28,57 +28,56 @@ pub struct Reading {
 /// timers, requests and responses are `Hash` because the simulator's trace hash covers them. The model
 /// checker requires more: see [`ModelCheckable`](crate::ModelCheckable).
 pub trait Machine: Send + Sized + 'static {
-    /// Fixed for the life of the cluster: membership, options, timeouts, seed.
+    /// Static cluster configuration: membership, options, timeouts and seed.
     type Config: Clone + fmt::Debug + Send + Sync;
-    /// What nodes say to each other.
+    /// A message between nodes.
     type Message: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send + Sync;
-    /// What is written to the log.
+    /// A log record.
     type Record: Clone + fmt::Debug + Serialize + DeserializeOwned + Send + Sync;
-    /// Names a timer. Setting a timer that is already set moves it.
+    /// A timer identifier. Setting a pending timer reschedules it.
     type Timer: Copy + Eq + Hash + fmt::Debug + Send + Sync;
-    /// What a client asks.
+    /// A client request.
     type Request: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send;
-    /// What a client is told.
+    /// A response to a client.
     type Response: Clone + Hash + fmt::Debug + Serialize + DeserializeOwned + Send;
 
-    /// A node that has not been started.
+    /// Creates a node that has not yet started.
     fn new(config: &Self::Config, me: NodeId) -> Self;
 
     /// Handles one input. Must not panic on any message, request or recovered log that decodes.
     fn step(&mut self, input: Input<Self>, now: Reading, effects: &mut Effects<Self>);
 
-    /// What the node says of itself at this moment: by default, that it is one of equals.
+    /// The node's current status. Defaults to [`Role::Replica`].
     fn status(&self, now: Reading) -> Status {
         let _ = now;
         Status::of(Role::Replica)
     }
 
-    /// Whether this node could say this if it lied: not where that takes the signature of somebody else, which nobody can
-    /// forge. Most machines know no signatures.
+    /// Whether this node could forge `message` if it were Byzantine. Return false if that requires another node's
+    /// signature. The default suits protocols without signatures.
     fn could_say(&self, message: &Self::Message) -> bool {
         let _ = message;
         true
     }
 
-    /// Whether who says this has come closer to a decision, beside answering a client. An adversary who chooses what arrives
-    /// next keeps nodes from it.
+    /// Whether sending `message` marks progress towards a decision. The `adversary` fault delays deliveries that would
+    /// produce such a message or a successful client response.
     fn decides(message: &Self::Message) -> bool {
         let _ = message;
         false
     }
 
-    /// Reads the log's bytes for [`Input::Started`]. Every machine reads them with
-    /// [`wal::recover`], unless a bug is planted here.
+    /// Decodes the log for [`Input::Started`] with [`wal::recover`]. Overridden only to plant a bug.
     ///
     /// # Errors
-    /// If the log is damaged in a way that no crash explains.
+    /// If the log has corruption that a crash cannot explain.
     fn read_log(config: &Self::Config, bytes: &[u8]) -> Result<wal::Recovered<Self::Record>, wal::Damage> {
         let _ = config;
         wal::recover(bytes)
     }
 }
 
-/// What can happen to a node.
+/// An event that a node handles.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input<M: Machine> {
     /// The node starts, with every record that its log held, oldest first. After a crash that may
@@ -90,38 +89,38 @@ pub enum Input<M: Machine> {
     /// A message arrived. Messages may be lost, delayed, duplicated and reordered across
     /// connections; the sender is authentic.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The payload.
         message: M::Message,
     },
-    /// A timer set by [`Effect::SetTimer`] has run out.
+    /// A timer set by [`Effect::SetTimer`] has fired.
     Timer(M::Timer),
-    /// A client asks for something and waits for [`Effect::Respond`] with the same id.
+    /// A client request, to be completed by an [`Effect::Respond`] with the same id.
     Request {
-        /// Names the waiting client.
+        /// Identifies the request.
         id: RequestId,
-        /// What it asks.
+        /// The payload.
         request: M::Request,
     },
-    /// Every log write up to and including the `through`-th of this life (appends and rewrites,
-    /// counted from one in the order of their effects) has reached the disk.
+    /// The first `through` log writes of this incarnation are durable. Appends and rewrites both count, in the order of
+    /// their effects.
     Durable {
         /// Counts [`Effect::Append`] and [`Effect::Rewrite`] since the node started.
         through: u64,
     },
-    /// The controller has shut off `node` and saw it dead: the answer to [`Effect::Fence`].
+    /// The controller has killed `node` and confirmed that it is down. Completes an [`Effect::Fence`].
     Fenced {
-        /// The node that is off. It may be started again later.
+        /// The fenced node, which may be restarted later.
         node: NodeId,
     },
 }
 
-/// What a node wants done. Effects of one step are carried out in order.
+/// An action for the driver. Effects of one step are carried out in order.
 ///
 /// **Ordering contract.** `Append` and `Rewrite` change the log's contents but promise nothing
 /// about the disk: after a crash they may be gone, wholly or in part. `Sync` asks for an
-/// [`Input::Durable`] once everything before it is on disk. Whatever must not be said before it is
+/// [`Input::Durable`] once everything before it is on disk. An effect that requires a write to be
 /// durable is *held by the machine* until that input; [`Journal`] does so. No driver delays a
 /// `Send` or `Respond` for the disk's sake.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -130,17 +129,17 @@ pub enum Effect<M: Machine> {
     Send {
         /// The receiver.
         to: NodeId,
-        /// What to say.
+        /// The payload.
         message: M::Message,
     },
     /// Ask for [`Input::Timer`] after this much of the node's monotonic time.
     SetTimer {
         /// Names the timer; replaces an earlier one of the same name.
         timer: M::Timer,
-        /// How long from now.
+        /// The delay until the timer fires.
         after: Duration,
     },
-    /// Forget a timer, if it is set.
+    /// Cancel a timer, if it is set.
     CancelTimer {
         /// Names the timer.
         timer: M::Timer,
@@ -166,10 +165,10 @@ pub enum Effect<M: Machine> {
         /// The answer.
         response: M::Response,
     },
-    /// Say something out of band about oneself.
+    /// Report an observation out of band.
     Observe(Observation),
-    /// Ask the controller, out of band, to shut off another node ("pull the plug"). Answered by
-    /// [`Input::Fenced`] when that has happened; may never be answered.
+    /// Ask the controller, out of band, to kill another node (STONITH). [`Input::Fenced`] confirms success, but may
+    /// never arrive.
     Fence {
         /// The node to shut off.
         node: NodeId,
@@ -233,7 +232,7 @@ impl<M: Machine> Effects<M> {
         self.push(Effect::Observe(observation));
     }
 
-    /// Takes the effects out, in order, leaving the list empty and its memory in place.
+    /// Drains the effects in order, keeping the allocation.
     pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M>> {
         self.0.drain(..)
     }

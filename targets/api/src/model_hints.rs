@@ -1,34 +1,34 @@
-//! How a machine looks to a model checker, where that is more than the contract says.
+//! Optional hints for the model checker.
 
 use std::fmt;
 
 use crate::Machine;
 
-/// When a timer that is set runs out.
+/// The delay with which a pending timer fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Pace {
-    /// At its time, or now if that has passed.
+    /// At its deadline, or immediately if the deadline has passed.
     OnTime,
-    /// Long after: so late that every time-out of every node has passed.
+    /// Late enough that every timeout on every node has expired.
     Late,
 }
 
-/// How a machine is explored. Every default is sound, whatever the machine does; others make for fewer
-/// states and plainer words.
+/// Hints for exploring a machine. The defaults are sound for any machine. Overrides reduce the state space and make
+/// traces easier to read.
 #[derive(Clone, Copy)]
 pub struct Explored<M: Machine> {
-    /// The same protocol with times that make for few clock values. No safety argument may rest on
-    /// the lengths that it changes.
+    /// Adjusts durations to minimize the number of distinct clock values. Safety must not depend on the adjusted
+    /// durations.
     pub tamed: fn(&M::Config) -> M::Config,
-    /// The ways in which a timer may run out that differ in what the machine does.
+    /// The firing delays of a timer that lead to distinct behaviour.
     pub paces: fn(&M, &M::Config, M::Timer) -> &'static [Pace],
-    /// The number that a bound of terms counts, from a status' term: a round, an epoch.
+    /// Maps a status term to the round or epoch that the term bound limits.
     pub round: fn(&M::Config, u64) -> u64,
-    /// Whether a cluster is at work only after every timer has run out once, the first node's first.
+    /// Whether the cluster is operational only after every timer has fired once, starting with the first node's.
     pub wound_up: bool,
-    /// A message in words, as what somebody receives.
+    /// Describes a received message for a trace.
     pub message: fn(&M::Config, &M::Message) -> String,
-    /// What the node does whose timer runs out, in words.
+    /// Describes a node's reaction to a timer for a trace.
     pub timer: fn(&M, M::Timer, Pace) -> String,
 }
 
@@ -47,6 +47,6 @@ impl<M: Machine> Default for Explored<M> {
 
 impl<M: Machine> fmt::Debug for Explored<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Explored").field("wound_up", &self.wound_up).finish_non_exhaustive()
+        f.debug_struct("ModelHints").field("wound_up", &self.wound_up).finish_non_exhaustive()
     }
 }

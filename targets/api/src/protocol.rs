@@ -1,9 +1,9 @@
-//! A machine as a target: its options, and its clients' requests in the words of histories.
+//! Makes a machine a target by mapping options to its configuration and history operations to its requests.
 //!
-//! Whoever implements [`Protocol`] for a [`Machine`] has a process of it, the simulated world and
-//! the model checker for nothing: they all ask in [`Op`]s and are told [`Reply`]s.
+//! A [`Machine`] that implements [`Protocol`] runs as a real process, in the simulator and in the model checker. All
+//! three submit [`Op`]s and receive [`Reply`]s.
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::hash::Hash;
 
 use duress_core::history::{Op, Value};
@@ -15,9 +15,8 @@ use smol_str::SmolStr;
 use crate::client::{Answer, Disposition, Outcome};
 use crate::{Explored, Machine, NodeId};
 
-/// Who asks, and which of its requests this is. A repetition of a request carries the same pair, so
-/// a service can apply it once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// The client and sequence number of a request. Retries carry the same pair, so a service can deduplicate them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Asker {
     /// The client. Each has at most one request in progress.
     pub client: u64,
@@ -25,22 +24,28 @@ pub struct Asker {
     pub sequence: u64,
 }
 
+// Traces print messages with `Debug`, so the output keeps the type's released name.
+impl Debug for Asker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Asker").field("client", &self.client).field("sequence", &self.sequence).finish()
+    }
+}
+
 /// A machine that is a target.
 pub trait Protocol: Machine<Config: Serialize + DeserializeOwned, Response: Answer> {
-    /// What it says of itself: name, options, promises.
+    /// The target's name, options and guarantees.
     fn target() -> &'static dyn Target;
 
-    /// The configuration that options ask for; what it draws at random, it draws from `seed`.
+    /// Builds the configuration from `options`. Random choices derive from `seed`.
     fn config(options: &Opts, seed: u64) -> Self::Config;
 
-    /// An operation as a request; `None` of one that this service doesn't have.
+    /// Converts an operation to a request, or returns `None` if the operation is unsupported.
     fn request(who: Asker, op: &Op) -> Option<Self::Request>;
 
-    /// What an answer to a request for `op` means. One that is no answer to it at all is
-    /// [`Reply::wrong`].
+    /// Interprets the response to `op`. Return [`Reply::wrong`] if the response does not match the operation.
     fn reply(op: &Op, response: &Self::Response) -> Reply;
 
-    /// How a model checker is to see it.
+    /// Hints for the model checker.
     fn explored() -> Explored<Self> {
         Explored::default()
     }
@@ -60,39 +65,38 @@ impl<P> ModelCheckable for P where
 {
 }
 
-/// What a client is told, in the words of histories. A machine that has no words of its own answers
-/// with this.
+/// A protocol-independent response. Machines may also use it directly as their response type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reply {
-    /// What it means for the call.
+    /// The classification of the response.
     pub disposition: Disposition,
-    /// What the operation gave back, if it took effect.
+    /// The operation's result, if it took effect.
     pub result: Value,
-    /// Why it did not: a short stable name.
+    /// A short, stable error code, if the operation did not succeed.
     pub error: Option<SmolStr>,
-    /// Who answers.
+    /// The responding node.
     pub node: Option<NodeId>,
-    /// In which term, where the service has terms.
+    /// The responding node's term, if the service has terms.
     pub term: Option<u64>,
 }
 
 impl Reply {
-    /// It took effect and gave this back.
+    /// A successful reply.
     pub fn ok(result: impl Into<Value>) -> Reply {
         Reply { disposition: Disposition::Ok, result: result.into(), error: None, node: None, term: None }
     }
 
-    /// It did not take effect, or nobody knows, by the disposition, for this reason.
+    /// A failed or indeterminate reply, depending on `disposition`.
     pub fn refused(disposition: Disposition, error: impl Into<SmolStr>) -> Reply {
         Reply { disposition, error: Some(error.into()), ..Reply::ok(Value::Nil) }
     }
 
-    /// An answer to another question: nobody knows what happened to this one.
+    /// An indeterminate reply for a response that does not match its request.
     pub fn wrong() -> Reply {
         Reply::refused(Disposition::Unknown, "wrong-answer")
     }
 
-    /// The same, by this node in this term.
+    /// Sets the responding node and its term.
     pub fn by(self, node: NodeId, term: impl Into<Option<u64>>) -> Reply {
         Reply { node: Some(node), term: term.into(), ..self }
     }
@@ -104,18 +108,18 @@ impl Answer for Reply {
     }
 }
 
-/// How a call ended, in the words of histories.
+/// The completion of a call, as recorded in a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// How.
+    /// `ok`, `fail` or `info`.
     pub outcome: duress_core::history::Outcome,
-    /// What the operation gave back.
+    /// The operation's result.
     pub result: Value,
-    /// Why it did not succeed.
+    /// The error code, if the operation did not succeed.
     pub error: Option<SmolStr>,
-    /// Who answered.
+    /// The responding node.
     pub node: Option<NodeId>,
-    /// In which term.
+    /// The responding node's term.
     pub term: Option<u64>,
 }
 
@@ -123,7 +127,6 @@ impl From<Outcome<Reply>> for Ended {
     fn from(outcome: Outcome<Reply>) -> Ended {
         use duress_core::history::Outcome::{Fail, Info, Ok};
         let (outcome, reply, silence) = match outcome {
-            // Whoever answered in another's stead is unknown; so is what happened.
             Outcome::Ok { answer, .. } => (Ok, Some(answer), ""),
             Outcome::Failed { answer } => (Fail, answer, "unreachable"),
             Outcome::Unknown { answer } => (Info, answer, "timeout"),

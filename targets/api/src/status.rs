@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 
 use crate::NodeId;
 
-/// The part a node plays, as it sees it.
+/// A node's self-reported role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -26,13 +26,13 @@ pub enum Role {
     Backup,
     /// Serves clients and sends its log to backups.
     Primary,
-    /// One of equals, in a leaderless system.
+    /// A peer in a leaderless system.
     Replica,
-    /// A part that only this system has, such as `holder`. Nobody leads by it.
+    /// A target-specific role, such as `holder`. Never counts as leadership.
     Own(RoleName),
 }
 
-/// The name of a part that only one system has.
+/// The name of a target-specific role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoleName(pub &'static str);
 
@@ -43,7 +43,7 @@ impl Serialize for RoleName {
 }
 
 impl<'de> Deserialize<'de> for RoleName {
-    /// Every name is kept once and for good: there are only a few.
+    /// Interns and leaks the name, which is acceptable because there are few distinct names.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RoleName, D::Error> {
         static KNOWN: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
         let name = String::deserialize(deserializer)?;
@@ -63,12 +63,12 @@ impl Role {
         matches!(self, Role::Leader | Role::Primary)
     }
 
-    /// Whether the node may serve by itself: because it leads, or because nobody does.
+    /// Whether the node may serve clients, either as the leader or in a leaderless system.
     pub fn may_serve(self) -> bool {
         self.leads() || matches!(self, Role::Replica | Role::Own(_))
     }
 
-    /// Its name.
+    /// The role's name.
     pub fn name(self) -> &'static str {
         match self {
             Role::Recovering => "recovering",
@@ -89,17 +89,17 @@ impl fmt::Display for Role {
     }
 }
 
-/// What a node says of itself.
+/// A node's self-reported status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Status {
-    /// Its part.
+    /// The node's role.
     pub role: Role,
-    /// The term, view or ballot it is in, as one growing number; zero in a leaderless system.
-    /// At most one node may lead in a term.
+    /// The current term, view or ballot as an increasing number, or zero in a leaderless system. At most one node may
+    /// lead in a term.
     pub term: u64,
-    /// Whom it takes for the leader.
+    /// The leader, as known to this node.
     pub leader: Option<NodeId>,
-    /// How many log entries it knows to be committed and has applied; zero in a leaderless system.
+    /// The number of committed and applied log entries, or zero in a leaderless system.
     pub commit_index: u64,
     /// Digest of the committed state: of all entries up to `commit_index` in order, or of the
     /// whole key space in a leaderless system.
@@ -107,30 +107,30 @@ pub struct Status {
 }
 
 impl Status {
-    /// That of a node in a system without terms and a common log.
+    /// A status for a system without terms or a replicated log.
     pub const fn of(role: Role) -> Status {
         Status { role, term: 0, leader: None, commit_index: 0, digest: 0 }
     }
 }
 
-/// Something that a node says out of band.
+/// An event that a node reports out of band.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Observation {
-    /// Its role, term or leader changed.
+    /// The node's role, term or leader changed.
     Status(Status),
-    /// It has applied the log up to `index`; said at every index that is a multiple of an
-    /// interval all nodes share, so that two nodes' digests can be compared.
+    /// The node has applied the log up to `index`. All nodes report at multiples of the same interval, so their digests
+    /// can be compared.
     Committed {
         /// The index of the last entry applied.
         index: u64,
-        /// Digest of all entries up to it, in order.
+        /// Digest of all entries up to `index`, in order.
         digest: u64,
     },
-    /// Something that only this system has to say: that it holds token 7.
+    /// A target-specific observation, such as holding token 7.
     Fact {
-        /// What it is about: a short stable name such as `holds-token`.
+        /// A short, stable name, such as `holds-token`.
         what: SmolStr,
-        /// What it says.
+        /// The observed value.
         value: Value,
     },
 }

@@ -1,6 +1,6 @@
-//! Harm that takes knowledge of a machine: a node that lies, and messages that come in the worst order.
+//! Faults that need access to the machine: Byzantine messages and adversarial delivery order.
 //!
-//! Both are done to a node's messages by whoever runs its machine, which knows nothing of it.
+//! The driver applies both to a node's messages, transparently to the machine.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,39 +12,39 @@ use crate::client::{Answer, Disposition};
 use crate::wal::Encode;
 use crate::{Effect, Effects, Input, Machine, NodeId, Reading};
 
-/// Of what a node has said before, so much is used again.
+/// The number of sent messages retained for replay.
 const REMEMBERED: usize = 32;
-/// A changed message that means nothing is no lie: so often another change is tried.
+/// The number of mutations tried in search of one that is still a valid message.
 const TRIES: u64 = 16;
 
 /// `Some(M::clone)` if the machine is `Clone`. The `adversary` fault tries each message on a copy of its receiver.
 pub type CloneFn<M> = Option<fn(&M) -> M>;
 
-/// What is done to a node's messages.
+/// The message faults configured for a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tamper {
-    /// The share of what it sends that is forged, in parts per million.
+    /// The fraction of outgoing messages to forge, in parts per million.
     pub lies: u32,
-    /// For how long after the last other message it is not shown one by which it would come closer to a decision.
+    /// The time, counted from the last delivery, for which a message that would advance a decision is withheld.
     pub stalls: Duration,
 }
 
-/// What is done to one node's messages, and what was done.
+/// Applies message faults to one node and counts them.
 #[derive(Debug)]
 pub struct Tampering {
     tamper: Tamper,
     seed: Seed,
     said: VecDeque<Vec<u8>>,
-    /// When it was last shown a message, by its monotonic clock.
+    /// The time of the last delivery, on the node's monotonic clock.
     shown: Duration,
-    /// How many messages were forged, those included that never left.
+    /// The number of forged messages, including suppressed ones.
     pub forged: u64,
-    /// How many messages had to wait.
+    /// The number of delayed messages.
     pub stalled: u64,
 }
 
 impl Default for Tampering {
-    /// Nothing is done.
+    /// No faults are active.
     fn default() -> Tampering {
         Tampering {
             tamper: Tamper::default(),
@@ -58,25 +58,25 @@ impl Default for Tampering {
 }
 
 impl Tampering {
-    /// From now on this is done; lies are drawn from `seed`.
+    /// Activates `tamper`. Forgeries derive from `seed`.
     pub fn set(&mut self, tamper: Tamper, seed: Seed) {
         self.tamper = tamper;
         self.seed = seed;
     }
 
-    /// For how long a message waits that is not shown yet.
+    /// The delay before a withheld message is offered again.
     pub fn stalls(&self) -> Duration {
         self.tamper.stalls
     }
 
-    /// Whether anything is done.
+    /// Whether any fault is active.
     pub fn is_on(&self) -> bool {
         self.tamper != Tamper::default()
     }
 
-    /// What a node sends instead of `message`: nothing, something that it has said before, perhaps to somebody else, or
-    /// the same with one thing changed. The same message is always treated alike, so that a lie is repeated where the truth
-    /// would be.
+    /// Returns the message to send in place of `message`. A forgery drops the message, replays an earlier one (possibly
+    /// sent to another node) or mutates one byte. Equal messages are treated alike, so retransmissions repeat the
+    /// forgery.
     pub fn say<M: Machine>(&mut self, machine: &M, to: NodeId, message: M::Message) -> Option<M::Message> {
         let mut forgery = None;
         let forged = self.forge(to, &message, &mut |bytes| {
@@ -117,7 +117,7 @@ impl Tampering {
                 let at = lots.decide(&[3, lot]).below(truth.len().max(1) as u64) as usize;
                 let mut bytes = truth.to_vec();
                 let Some(byte) = bytes.get_mut(at) else { return false };
-                // What it has said before at this place, if that was something else, is the better lie.
+                // Prefer a different byte from the same offset of an earlier message, which is more plausible.
                 let other = earlier(lot).and_then(|bytes| bytes.get(at)).filter(|other| *other != byte);
                 *byte = other.copied().unwrap_or(*byte ^ 1);
                 accept(&bytes)
@@ -125,8 +125,8 @@ impl Tampering {
         }
     }
 
-    /// Whether a node is shown a message now that has arrived. If not, it is to be asked for again after
-    /// [`stalls`](Tamper::stalls); `waited` is whether it was before.
+    /// Whether to deliver a received message now. If not, call again after [`stalls`](Tamper::stalls) with `waited`
+    /// set.
     pub fn shows<M: Machine<Response: Answer> + Clone>(
         &mut self,
         machine: &M,
@@ -137,7 +137,7 @@ impl Tampering {
         self.shows_with(Some(M::clone), machine, message, now, waited)
     }
 
-    /// Like [`shows`](Self::shows), for a machine that may not be `Clone`. Without `clone`, no message is delayed.
+    /// Like [`Self::shows`], for a machine that may not be `Clone`. Without `clone`, no message is delayed.
     pub fn shows_with<M: Machine<Response: Answer>>(
         &mut self,
         clone: CloneFn<M>,
@@ -150,7 +150,7 @@ impl Tampering {
     }
 
     fn admit(&mut self, now: Reading, waited: bool, is_decisive: &dyn Fn() -> bool) -> bool {
-        // It comes again each time after `stalls`, and a clock that is a little fast must make no difference.
+        // The message is offered every `stalls`. The margin keeps a slightly fast clock from changing the result.
         let silent = waited && now.monotonic.saturating_sub(self.shown) >= self.tamper.stalls.mul_f64(1.5);
         if !self.tamper.stalls.is_zero() && !silent && is_decisive() {
             self.stalled += u64::from(!waited);
@@ -161,12 +161,12 @@ impl Tampering {
     }
 }
 
-/// Whether a message would bring a node closer to a decision: it would say so, or answer a client. Machines are pure, so a
-/// copy can tell.
+/// Whether delivering `message` would produce a decisive message or a successful response. Machines are pure, so
+/// stepping a copy predicts the result.
 fn decides<M: Machine<Response: Answer>>(mut copy: M, from: NodeId, message: &M::Message, now: Reading) -> bool {
     let mut effects = Effects::default();
     copy.step(Input::Message { from, message: message.clone() }, now, &mut effects);
-    // Its disk takes no time.
+    // Assume that syncs complete instantly.
     copy.step(Input::Durable { through: u64::MAX }, now, &mut effects);
     effects.as_slice().iter().any(|effect| match effect {
         Effect::Send { message, .. } => M::decides(message),

@@ -1,35 +1,34 @@
-//! Machines on a network that loses nothing and takes no time: for tests of what they say to each other.
+//! A lossless, zero-latency network for testing message exchanges between machines.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::{Effect, Effects, Input, Machine, NodeId, Reading};
 
-/// A few nodes, whose clocks agree and whose disks are quick.
+/// A test cluster with synchronized clocks and instant syncs.
 #[derive(Debug)]
 pub struct Network<M: Machine> {
     /// The nodes.
     pub nodes: Vec<M>,
-    /// What their clocks show.
+    /// The current time on all nodes.
     pub at: Duration,
-    /// Those that hear nothing, and say nothing.
+    /// Indexes of the nodes whose inputs are dropped.
     pub dead: BTreeSet<usize>,
 }
 
 impl<M: Machine> Network<M> {
-    /// So many nodes, which have yet to be started.
+    /// Creates `nodes` nodes without starting them.
     pub fn new(config: &M::Config, nodes: u16) -> Network<M> {
         let nodes = (0..nodes).map(|node| M::new(config, NodeId(node))).collect();
         Network { nodes, at: Duration::ZERO, dead: BTreeSet::new() }
     }
 
-    /// The present moment.
+    /// The current clock reading.
     pub fn now(&self) -> Reading {
         Reading { wall: self.at, monotonic: self.at }
     }
 
-    /// Does these steps, and everything that follows from them, in the order in which it comes about. Returns all that
-    /// the nodes wanted done, messages and syncs included.
+    /// Processes `inputs` and all resulting inputs in FIFO order. Returns every effect, including sends and syncs.
     pub fn step(&mut self, inputs: impl IntoIterator<Item = (usize, Input<M>)>) -> Vec<(usize, Effect<M>)> {
         let (mut todo, mut done): (VecDeque<_>, Vec<_>) = (inputs.into_iter().collect(), Vec::new());
         let now = self.now();

@@ -1,16 +1,16 @@
-//! The byte format of a node's log, without the file.
+//! The byte format of a node's write-ahead log.
 //!
-//! A record is framed as `length: u32, checksum: u32, synced: u64, payload`, little-endian. The
-//! payload is the record in postcard; the checksum is a CRC-32 of everything else in the frame. A
-//! zero length ends the log, so a file may be preallocated with zeros. `synced` is how many bytes
-//! of the log are known to be durable wherever the record is found: it tells a batch that a power
-//! cut tore (nothing in it was durable yet) from damage to data that once was. For an appended
-//! record that is what had been synced before it was written; for those of a log that replaced
-//! another in one piece it is all of them, since it is found only if it was durable before. Damage
-//! behind the last byte that any record vouches for, which is the latest batch that was appended,
-//! can't be told from a torn write, and is taken for one. Shared by every
-//! driver: what a crash leaves behind is judged by the same code in the simulator as on a real
-//! disk.
+//! A record is framed as `length: u32, checksum: u32, synced: u64, payload`, little-endian. The payload is the record
+//! in postcard; the checksum is a CRC-32 of everything else in the frame. A zero length ends the log, so a file may be
+//! preallocated with zeros.
+//!
+//! `synced` is the length of the log prefix that must be durable if the record is present. It distinguishes an unsynced
+//! batch torn by power loss from corruption of durable data. For an appended record, it is the length synced before the
+//! write. In an atomically replaced log it is the full length, because the replacement is visible only once durable.
+//! Corruption past the highest `synced`, that is, in the last appended batch, is indistinguishable from a torn write
+//! and is treated as one.
+//!
+//! All drivers share this module, so the simulator and real disks use the same recovery code.
 
 use std::fmt;
 
@@ -21,26 +21,26 @@ use thiserror::Error;
 /// Bytes before a record's payload.
 pub const HEADER: usize = 16;
 
-/// No record may be longer than this, so a damaged length can't ask for the world.
+/// The maximum record size in bytes. Bounds the allocation that a corrupt length can cause.
 pub const MAX_RECORD: usize = 64 << 20;
 
-/// Why a record can't be written.
+/// An error encoding a record.
 #[derive(Debug, Error)]
 pub enum EncodeError {
     /// Longer than [`MAX_RECORD`].
     #[error("a log record of {0} bytes is longer than the limit of {MAX_RECORD}")]
     TooLong(usize),
-    /// The record refused to be serialized.
+    /// Serialization failed.
     #[error("a log record can't be encoded: {0}")]
     Postcard(#[from] postcard::Error),
 }
 
-/// Plain data that can be written as bytes, whatever its type: postcard's.
+/// Type-erased postcard serialization.
 pub trait Encode: fmt::Debug + Send {
-    /// Appends the bytes to `buffer`.
+    /// Appends the encoded value to `buffer`.
     ///
     /// # Errors
-    /// If it refuses to be serialized; then some of it may have been appended.
+    /// If serialization fails. `buffer` may then contain a partial encoding.
     fn encode(&self, buffer: &mut Vec<u8>) -> Result<(), postcard::Error>;
 }
 
@@ -50,8 +50,8 @@ impl<T: Serialize + fmt::Debug + Send> Encode for T {
     }
 }
 
-/// The bytes of a log that replaces another in one piece, and is not found before all of it is
-/// durable: each record vouches for all of them.
+/// Encodes a log that atomically replaces another. The log is visible only once durable, so each record marks all of it
+/// as synced.
 pub fn encode_whole(records: &[&dyn Encode]) -> Result<Vec<u8>, EncodeError> {
     let mut bytes = Vec::new();
     let mut starts = Vec::with_capacity(records.len());
@@ -77,8 +77,7 @@ pub fn encode(record: &dyn Encode, synced: u64, buffer: &mut Vec<u8>) -> Result<
     buffer.resize(start + HEADER, 0);
     let encoded = record.encode(buffer);
     let payload = buffer.len() - start - HEADER;
-    // A zero length means the end of the log, and an empty payload (a unit record) has none:
-    // lengths are stored plus one.
+    // Lengths are stored plus one, because zero marks the end of the log and a unit record has an empty payload.
     if encoded.is_err() || payload >= MAX_RECORD {
         buffer.truncate(start);
         return Err(encoded.map_or_else(EncodeError::Postcard, |()| EncodeError::TooLong(payload)));
@@ -92,18 +91,18 @@ pub fn encode(record: &dyn Encode, synced: u64, buffer: &mut Vec<u8>) -> Result<
     Ok(())
 }
 
-/// What a log's bytes hold.
+/// The contents of a recovered log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered<R> {
     /// The records, oldest first.
     pub records: Vec<R>,
-    /// How many bytes they take: where the next record goes.
+    /// The total size of the records in bytes, which is the offset for the next append.
     pub length: usize,
-    /// What follows them.
+    /// The state of the remaining bytes.
     pub tail: Tail,
 }
 
-/// What stands behind the last good record.
+/// The state of the log after the last intact record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tail {
     /// Nothing, or zeros.
@@ -113,29 +112,29 @@ pub enum Tail {
     Torn,
 }
 
-/// The log is damaged in a way that no crash explains.
+/// Log corruption that a crash cannot explain.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum Damage {
-    /// Another record says that this one was durable, so data that was promised is lost.
+    /// A record is corrupt although another record marks it as synced, so durable data is lost.
     #[error(
         "log record {record} at byte {offset} was durable once and is damaged now: the record at byte {next} says so"
     )]
     Middle {
-        /// Which record, from zero.
+        /// The zero-based record index.
         record: usize,
-        /// Where it starts.
+        /// The record's byte offset.
         offset: usize,
-        /// Where the other record stands.
+        /// The byte offset of the record that marks this one as synced.
         next: usize,
     },
-    /// The checksum is right but the contents mean nothing: another version or another program.
+    /// The checksum matches but the payload does not decode. Another version or program wrote the record.
     #[error("log record {record} at byte {offset} can't be decoded: {reason}")]
     Undecodable {
-        /// Which record, from zero.
+        /// The zero-based record index.
         record: usize,
-        /// Where it starts.
+        /// The record's byte offset.
         offset: usize,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
 }
@@ -172,10 +171,8 @@ fn scan(bytes: &[u8], decode: &mut dyn FnMut(&[u8]) -> postcard::Result<()>) -> 
     }
 }
 
-/// Reads a log's bytes as if they could not be torn: whatever decodes is taken for a record, its
-/// checksum is not looked at, and what is missing of the last one is taken for zeros, as in a file
-/// that was made long enough beforehand. For a planted bug; nothing in earnest reads a log so.
-/// Linear in the bytes, plus at most [`MAX_RECORD`].
+/// Reads a log without detecting torn writes: ignores checksums and pads a truncated last record with zeros, as in a
+/// preallocated file. Used only by a planted bug. Linear in the bytes, plus at most [`MAX_RECORD`].
 pub fn recover_unchecked<R: DeserializeOwned>(bytes: &[u8]) -> Recovered<R> {
     let mut records = Vec::new();
     let mut offset = 0;
@@ -192,7 +189,7 @@ pub fn recover_unchecked<R: DeserializeOwned>(bytes: &[u8]) -> Recovered<R> {
     Recovered { records, length: offset, tail: if clean { Tail::Clean } else { Tail::Torn } }
 }
 
-/// How many bytes were durable, and the first record that says so.
+/// The highest `synced` length seen, and the offset of the first record that carries it.
 #[derive(Clone, Copy, Default)]
 struct Vouched {
     bytes: u64,
@@ -281,7 +278,7 @@ mod tests {
                 let mut torn = bytes[..cut].to_vec();
                 torn.resize(cut + zeros, 0);
                 let found = recover::<Vec<u8>>(&torn).unwrap();
-                // Zeros behind the cut may happen to be what was cut off.
+                // The zero padding may happen to equal the truncated bytes.
                 prop_assert!(found.records.len() >= ends.iter().filter(|end| **end <= cut).count());
                 prop_assert_eq!(&found.records[..], &records[..found.records.len()]);
             }
@@ -339,7 +336,7 @@ mod tests {
                 assert!(recover::<Vec<u8>>(&short).is_err() || bytes.starts_with(&short), "cut at {cut}");
             }
         }
-        // What is appended to it is torn or not, as everywhere.
+        // A record appended afterwards can still be torn.
         let mut bytes = whole.clone();
         encode(&b"four".to_vec(), whole.len() as u64, &mut bytes).unwrap();
         bytes.pop();

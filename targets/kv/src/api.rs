@@ -1,4 +1,4 @@
-//! What clients of the bundled service ask and are told, in every mode.
+//! The client API of the key-value service, shared by all modes.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ pub type Value = SmolStr;
 /// The name of a lock.
 pub type LockName = SmolStr;
 
-/// Proof of having been granted a lock. Strictly increasing per lock in a correct service, so a
-/// resource that refuses tokens older than the newest it has seen is safe from late holders.
+/// A fencing token. Strictly increasing per lock in a correct service, so a resource can reject stale holders by
+/// tracking the highest token seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Token(pub u64);
@@ -25,15 +25,15 @@ pub struct Token(pub u64);
 #[serde(transparent)]
 pub struct ClientId(pub u64);
 
-/// One request. The pair (`client`, `sequence`) names it: a repetition carries the same pair, and
-/// the modes that promise exactly-once apply it once.
+/// A request, identified by (`client`, `sequence`). Retries carry the same pair, and exactly-once modes deduplicate
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Who asks.
+    /// The requesting client.
     pub client: ClientId,
     /// Strictly increasing from one request of a client to its next.
     pub sequence: u64,
-    /// What is asked.
+    /// The operation.
     pub op: Op,
 }
 
@@ -49,72 +49,71 @@ pub enum Op {
     Write {
         /// The key.
         key: Key,
-        /// Its new value.
+        /// The new value.
         value: Value,
     },
     /// Sets a key if it holds `from` (`None`: is unset).
     Cas {
         /// The key.
         key: Key,
-        /// What it must hold.
+        /// The expected value.
         from: Option<Value>,
-        /// Its new value.
+        /// The new value.
         to: Value,
     },
-    /// Every key that starts with `prefix`, with its value, as the node asked knows it: never
-    /// redirected. In the log-based modes this is the node's own applied state; in quorum mode
-    /// the node coordinates a read of R replicas.
+    /// Lists the entries whose keys start with `prefix`. Never redirected: log-based modes read the node's applied
+    /// state, and quorum mode reads R replicas.
     Scan {
-        /// What the keys start with.
+        /// The key prefix.
         prefix: Key,
     },
-    /// Asks for a lock. Refused at once when somebody holds it; no queue.
+    /// Acquires a lock. Fails immediately if the lock is held.
     Acquire {
         /// The lock.
         lock: LockName,
-        /// How long the lock is held unless renewed.
+        /// The lease duration.
         lease: Duration,
     },
     /// Extends the lease of a held lock to `lease` from now.
     Renew {
         /// The lock.
         lock: LockName,
-        /// From the acquisition.
+        /// The token returned by `Acquire`.
         token: Token,
         /// The new lease.
         lease: Duration,
     },
-    /// Gives a lock back.
+    /// Releases a lock.
     Release {
         /// The lock.
         lock: LockName,
-        /// From the acquisition.
+        /// The token returned by `Acquire`.
         token: Token,
     },
-    /// Several steps, one after the other, at one moment: all of them, or none.
+    /// Executes a sequence of steps atomically.
     Txn {
-        /// Each with the key that it is about.
+        /// The steps and their keys.
         steps: Vec<(Key, Step)>,
     },
 }
 
-/// One step of a transaction. A key holds a text, a list of texts, or nothing.
+/// One step of a transaction. A key is unset or holds a string or a list of strings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Step {
-    /// Tells what the key holds.
+    /// Returns the key's value.
     Read,
-    /// Sets the key to a text.
+    /// Sets the key to a string.
     Write(Value),
-    /// Adds to the whole number that the key holds, zero if it holds nothing, and tells the sum.
+    /// Adds to the key's integer value (zero if unset) and returns the sum.
     Add(i64),
-    /// Puts a text at the end of the key's list, and tells its place there, from zero.
+    /// Appends a string to the key's list and returns its zero-based index.
     Append(Value),
-    /// Takes the first text out of the key's list, and tells it.
+    /// Removes and returns the first element of the key's list.
     Take,
 }
 
 impl Op {
-    /// Whether the operation leaves the state as it is.
+    /// Whether the operation is read-only.
     pub fn is_read(&self) -> bool {
         match self {
             Op::Read { .. } | Op::Scan { .. } => true,
@@ -123,9 +122,9 @@ impl Op {
         }
     }
 
-    /// About how many bytes the operation takes in a message, for bounding messages.
+    /// The approximate encoded size in bytes, used to bound message sizes.
     pub fn size(&self) -> usize {
-        // Lengths, a token, a lease.
+        // Fixed overhead for lengths, a token and a lease.
         16 + match self {
             Op::Read { key } => key.len(),
             Op::Write { key, value } => key.len() + value.len(),
@@ -146,18 +145,18 @@ impl Step {
     }
 }
 
-/// An answer, with who gave it in which term: evidence for the split-brain checker.
+/// A response. The split-brain checker uses its node and term.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Response {
     /// The node that answers.
     pub node: NodeId,
-    /// Its term, view or ballot when it answered.
+    /// The node's term, view or ballot at the time of the response.
     pub term: u64,
-    /// What it says.
+    /// The operation's result.
     pub result: Result<Reply, Refusal>,
 }
 
-/// What a successful operation gives back.
+/// The result of a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Reply {
     /// The value read; `None` when the key is unset.
@@ -168,16 +167,16 @@ pub enum Reply {
     Done,
     /// A lock was granted.
     Granted(Token),
-    /// What each step of a transaction tells; or the list that a key holds, which was read alone.
+    /// The result of each transaction step, or the list returned by a single read.
     Held(Vec<Held>),
 }
 
-/// What a key holds, or a step tells.
+/// The value of a key or the result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Held {
     /// Nothing.
     Nothing,
-    /// A text.
+    /// A string.
     Text(Value),
     /// A list.
     List(Vec<Value>),
@@ -189,30 +188,29 @@ pub enum Held {
 pub enum Refusal {
     /// This node doesn't lead; perhaps `leader` does.
     NotLeader {
-        /// Whom to ask instead.
+        /// The node to retry on.
         leader: Option<NodeId>,
     },
-    /// This node can't serve now (starting, no majority in sight, view change); try again.
+    /// The node is starting, cannot reach a majority or is in a view change. The client may retry.
     Unavailable,
-    /// The key holds something else.
+    /// The key does not hold the expected value.
     CasMismatch {
-        /// What it holds.
+        /// The current value.
         actual: Option<Value>,
     },
-    /// Somebody else holds the lock.
+    /// Another client holds the lock.
     LockHeld,
-    /// The token is not that of the present holder, or its lease has run out.
+    /// The token is not the current holder's, or its lease has expired.
     NotHolder,
-    /// This mode doesn't have this operation.
+    /// This mode does not support the operation.
     NotSupported,
     /// A request of this client with a higher sequence number has already been seen.
     Superseded,
-    /// The request was begun and nobody knows whether it will take effect.
+    /// The request was started and may or may not take effect.
     Unknown,
-    /// A key holds something of which a step can't be asked: a word where a number is needed, a text
-    /// where a list is, or a number that would grow too large.
+    /// The key's value has the wrong type for a step, or an addition would overflow.
     WrongType,
-    /// Since the transaction began, somebody else has changed what it would change.
+    /// Another write changed a key in the write set after the transaction began.
     Conflict,
 }
 
@@ -245,7 +243,7 @@ impl Answer for Response {
             Ok(_) => Disposition::Ok,
             Err(Refusal::NotLeader { leader: Some(leader) }) => Disposition::Redirect(*leader),
             Err(Refusal::NotLeader { leader: None } | Refusal::Unavailable) => Disposition::Retry,
-            // An earlier life of the request may have taken effect.
+            // An earlier attempt may have taken effect.
             Err(Refusal::Unknown | Refusal::Superseded) => Disposition::Unknown,
             Err(_) => Disposition::Fail,
         }

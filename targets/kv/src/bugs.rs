@@ -1,9 +1,8 @@
-//! Planted bugs: small, realistic deviations, to test the tester with.
+//! Planted bugs: small, realistic defects for testing the harness itself.
 //!
-//! A configuration names at most one ([`paxos::Config::bug`](crate::paxos::Config::bug) and its
-//! like in the other modes), never by default. At its place each is a single marked condition
-//! beside the correct path, and costs a comparison when it is off. `docs/bugs.md` repeats this
-//! catalogue and tells how soon each is found.
+//! A configuration enables at most one (for example [`paxos::Config::bug`](crate::paxos::Config::bug)), and none by
+//! default. Each bug is a single marked condition next to the correct path, and costs one comparison when disabled.
+//! `docs/bugs.md` lists the bugs and how quickly each is found.
 
 mod catalogue;
 
@@ -13,7 +12,7 @@ use duress_target_api::wal::{self, Damage, Recovered, Tail};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// A planted bug. What each does is told by [`description`](Bug::description).
+/// A planted bug. See [`description`](Bug::description) for the behaviour of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "each is described in the catalogue, from which the documentation is generated")]
@@ -96,27 +95,27 @@ impl fmt::Display for Mode {
     }
 }
 
-/// What must happen to a cluster, besides load, for a bug to show.
+/// A fault required to expose a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Trigger {
-    /// Processes die and are started again; what they wrote is kept.
+    /// Processes crash and restart without losing writes.
     Crash,
     /// Nodes lose what they have not synced. A plain crash does not show the bug.
     PowerLoss,
     /// Links are cut.
     Partition,
-    /// Processes stop for a while and go on.
+    /// Processes are paused and resumed.
     Pause,
     /// Monotonic clocks run at different rates.
     ClockDrift,
-    /// Messages between nodes are delayed, repeated or overtake each other.
+    /// Messages between nodes are delayed, duplicated or reordered.
     Network,
     /// Syncs are slow.
     SlowDisk,
 }
 
 impl Trigger {
-    /// In words.
+    /// A human-readable name.
     pub fn name(self) -> &'static str {
         match self {
             Trigger::Crash => "crash",
@@ -155,18 +154,16 @@ impl Workload {
     }
 }
 
-/// What a bug needs to show.
+/// The conditions that expose a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Needs {
     /// The workload.
     pub workload: Workload,
-    /// What must happen to the cluster: all of it, normally. Empty: nothing but load.
+    /// The required faults, normally all together. Empty if load alone suffices.
     pub triggers: &'static [Trigger],
-    /// Options of the target that are not the defaults: the mode that has it, name and value, as
-    /// in the mode's `Config`.
+    /// Required non-default options as (mode, name, value), named as in the mode's `Config`.
     pub options: &'static [(Mode, &'static str, &'static str)],
-    /// Clients must be impatient: repeat a request, elsewhere, soon after they have missed its
-    /// answer.
+    /// Whether clients must retry on another node after a short timeout.
     pub retries: bool,
 }
 
@@ -174,33 +171,32 @@ impl Bug {
     /// Every bug, in the order of the catalogue.
     pub const ALL: &'static [Bug] = &catalogue::ALL;
 
-    /// Its name, in kebab-case.
+    /// The bug's kebab-case name.
     pub fn name(self) -> &'static str {
         self.entry().name
     }
 
-    /// The bug of that name.
+    /// Looks up a bug by name.
     pub fn named(name: &str) -> Option<Bug> {
         Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 
-    /// The modes that have it. In the others it does nothing.
+    /// The modes in which the bug has an effect.
     pub fn modes(self) -> &'static [Mode] {
         self.entry().modes
     }
 
-    /// What is wrong, in one line.
+    /// A one-line description of the defect.
     pub fn description(self) -> &'static str {
         self.entry().description
     }
 
-    /// The public incident or known defect that it resembles; where none is known to us, the
-    /// published rule that it breaks.
+    /// A similar public incident or known defect or, failing that, the published rule that the bug violates.
     pub fn resembles(self) -> &'static str {
         self.entry().resembles
     }
 
-    /// What it needs to show.
+    /// The conditions that expose the bug.
     pub fn needs(self) -> &'static Needs {
         &self.entry().needs
     }
@@ -239,7 +235,7 @@ mod tests {
             assert_eq!(*bug as usize, place);
             assert_eq!(catalogue::ENTRIES[place].bug, *bug);
             assert_eq!(Bug::named(bug.name()), Some(*bug));
-            // Postcard writes a unit variant as its number: as many as there are entries.
+            // Postcard encodes a unit variant as its index, so this checks that every variant has an entry.
             assert_eq!(postcard::from_bytes::<Bug>(&[place as u8]).ok(), Some(*bug));
             // The name is that of the variant.
             let kebab: String = format!("{bug:?}")

@@ -1,11 +1,11 @@
-//! The configuration of a bundled cluster, whatever its mode.
+//! The cluster configuration for any mode.
 
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
 use crate::{paxos, primary_backup, quorum};
 
-/// Which mode, and its options; the same on every node of a cluster.
+/// The mode and its options. Identical on every node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "mode", rename_all = "kebab-case")]
 pub enum Config {
@@ -27,7 +27,7 @@ impl Config {
         }
     }
 
-    /// Plants a bug, or removes it. One that the mode doesn't have ([`Bug::modes`]) does nothing.
+    /// Sets or clears the planted bug. A bug has no effect outside its [`Bug::modes`].
     pub fn set_bug(&mut self, bug: Option<Bug>) {
         match self {
             Config::Paxos(paxos) => paxos.bug = bug,
@@ -36,7 +36,7 @@ impl Config {
         }
     }
 
-    /// How many nodes the cluster has.
+    /// The number of nodes.
     pub fn nodes(&self) -> u16 {
         match self {
             Config::Paxos(paxos) => paxos.nodes,
@@ -55,7 +55,7 @@ impl Config {
     }
 }
 
-/// Seeds in configurations: written as their number.
+/// Serializes a seed as a plain number.
 pub(crate) mod seed {
     use duress_core::seed::Seed;
     use serde::{Deserialize, Deserializer, Serializer};

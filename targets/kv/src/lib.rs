@@ -1,5 +1,5 @@
-//! The bundled cluster: one replicated key-value and lock service in three modes, as pure
-//! machines.
+//! A replicated key-value and lock service, implemented as pure state machines in three modes: Multi-Paxos,
+//! primary-backup and quorum.
 
 pub mod api;
 pub mod bugs;
@@ -11,5 +11,5 @@ pub mod quorum;
 pub mod store;
 pub mod target;
 
-/// No cluster has more nodes.
+/// The maximum cluster size.
 pub const MOST_NODES: usize = 9;

@@ -1,5 +1,4 @@
-//! What nodes state of themselves beside role, term and digest: what a story would be hard to follow
-//! without.
+//! Observations beyond role, term and digest that make counterexamples easier to follow.
 
 use duress_core::history::Value;
 use duress_target_api::{Effects, Machine, Observation};
@@ -7,13 +6,13 @@ use smol_str::SmolStr;
 
 /// A node has started from a snapshot up to an index.
 pub(crate) const STARTS: &str = "starts-from-snapshot";
-/// A node has put its leader's snapshot up to an index in the place of what it had.
+/// A node has installed the leader's snapshot up to an index.
 pub(crate) const TAKES_OVER: &str = "takes-over-snapshot";
 
-/// A primary answers without a backup from now on that has kept silent, or was shut off.
+/// A primary has removed an unresponsive or fenced backup from its active set.
 pub(crate) const GOES_ON: &str = "goes-on-without";
 
-/// States one of these.
+/// Emits a named observation.
 pub(crate) fn state<M: Machine>(what: &'static str, value: impl Into<Value>, effects: &mut Effects<M>) {
     effects.observe(Observation::Fact { what: SmolStr::new_static(what), value: value.into() });
 }

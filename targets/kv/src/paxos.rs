@@ -1,27 +1,22 @@
-//! Multi-Paxos: one log, agreed slot by slot, applied by every node to its [`Store`].
+//! Multi-Paxos: nodes agree on a log slot by slot, and each applies it to its [`Store`].
 //!
-//! After Lamport, "Paxos Made Simple" (2001), section 3, with the practice of van Renesse and
-//! Altinbuken, "Paxos Made Moderately Complex" (2015), and of Chandra et al., "Paxos Made Live"
-//! (2007):
+//! Follows Lamport, "Paxos Made Simple" (2001), section 3, with techniques from van Renesse and Altinbuken, "Paxos Made
+//! Moderately Complex" (2015), and Chandra et al., "Paxos Made Live" (2007):
 //!
-//! - **Phase 1 once per leader.** A [`Ballot`] is a round and a node. A node that has heard of no
-//!   leader for its election timeout first asks whether a majority would have it (a pre-vote,
-//!   which changes nothing, so a node that returns from a partition disturbs nobody), then
-//!   prepares its ballot for every open slot at once, and proposes again what the promises
-//!   reported.
-//! - **Phase 2 in batches.** Requests that arrive while a few batches are under way wait
-//!   and share the next. Followers accept in order within a ballot, so one number acknowledges
-//!   everything before it, and the commit index travels with the next message.
-//! - **Durability.** A promise or an acceptance is spoken of only when it is on disk; the leader's
-//!   own acceptance counts only then, too.
-//! - **Catch-up.** A follower that misses something says from where; the leader sends its log from
-//!   there, in bounded pieces, or a snapshot when its log no longer reaches back.
-//! - **Snapshots.** Every [`Config::snapshot_every`] entries the log on disk is replaced by the
-//!   state they made.
-//! - **Exactly once.** The store recognises repeated requests, wherever in the log they stand.
+//! - **Phase 1 once per leader.** A [`Ballot`] is a round and a node. On an election timeout, a node first runs a
+//!   pre-vote, so that a node returning from a partition does not disrupt the cluster. It then prepares its ballot for
+//!   all open slots and re-proposes the values reported in the promises.
+//! - **Phase 2 in batches.** Requests that arrive while the pipeline is full share the next batch. Followers accept in
+//!   order within a ballot, so acknowledgements are cumulative. The commit index is piggybacked on the next message.
+//! - **Durability.** Promises and acceptances are sent only once durable. The leader's own acceptance also counts only
+//!   once durable.
+//! - **Catch-up.** A follower reports where its log has a gap. The leader resends from there in bounded chunks, or
+//!   sends a snapshot if those entries have been compacted.
+//! - **Snapshots.** Every [`Config::snapshot_every`] entries, a snapshot replaces the log on disk.
+//! - **Exactly once.** The store deduplicates requests, wherever they appear in the log.
 //!
-//! Reads, by [`Config::reads`]: see [`Reads`]. The module knows nothing of IO, clocks beyond the
-//! readings it is given, or worlds.
+//! [`Config::reads`] selects the read mode: see [`Reads`]. The module does no IO and uses only the clock readings
+//! passed to it.
 
 mod acceptor;
 mod config;
@@ -65,43 +60,43 @@ pub struct Paxos {
     /// The journal's position of the latest promise.
     promise_position: u64,
     log: Log,
-    /// Everything chosen, as far as known: [`Store::index`] is the commit index.
+    /// The applied state. [`Store::index`] is the commit index.
     store: Store,
     /// Every slot up to this one is chosen, or accepted here in the ballot promised.
     accepted: u64,
-    /// As `accepted`, and on disk. Only this is ever acknowledged.
+    /// The durable prefix of `accepted`. Only this prefix is acknowledged.
     synced: u64,
-    /// Acceptances on their way to the disk: position in the journal, last slot.
+    /// Acceptances awaiting a sync, as (journal position, last slot).
     syncing: VecDeque<(u64, u64)>,
     part: Part,
     leader: Option<NodeId>,
-    /// When to campaign, on the monotonic clock, unless a leader is heard from before.
+    /// The election deadline on the monotonic clock. Messages from a leader postpone it.
     deadline: Duration,
-    /// When a leader, or a candidate that was promised something, was last heard from.
+    /// The time of the last message from a leader, or from a candidate that received a promise.
     heard: Option<Duration>,
-    /// To whom this node may make promises (lease reads only).
+    /// The lease that restricts this node's promises (lease reads only).
     grant: Grant,
     /// Counts campaigns: each has its own random timeout.
     attempt: u64,
-    /// The present campaign's.
+    /// The election timeout of the current campaign.
     timeout: Duration,
     /// The highest round seen anywhere.
     highest_round: u64,
     /// Counts the rounds of messages this node has sent as a leader.
     round: u64,
-    /// The latest round of the present leader.
+    /// The latest round received from the current leader.
     last_round: Round,
-    /// Accepted messages were missed: the leader must send again from `accepted`.
+    /// The log has a gap, so the leader must resend from `accepted`.
     missing: bool,
-    /// The leader waits for an answer that must wait for the disk.
+    /// An acknowledgement to the leader is waiting for a sync.
     owes_answer: bool,
     desk: Desk,
     incoming: Option<Incoming>,
     /// The index of the snapshot on disk.
     snapshot_index: u64,
-    /// How many records the log on disk holds besides.
+    /// The number of records in the log on disk.
     records: u64,
-    /// The log on disk can't be made sense of: this node takes no part.
+    /// The recovered log is inconsistent, so this node does not participate.
     damaged: bool,
     observed: Option<(Role, u64, Option<NodeId>)>,
 }
@@ -116,10 +111,10 @@ enum Part {
     Leader(Leader),
 }
 
-/// A promise, on this node's monotonic clock, to make no Paxos promise to any other node.
+/// A granted lease: this node makes no promise to any other node before `until` on its monotonic clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Grant {
-    /// The exception. After a restart nobody is: the grants of the earlier life are forgotten.
+    /// The lease holder. `None` after a restart, which blocks all promises because the previous holder is unknown.
     to: Option<NodeId>,
     until: Duration,
 }
@@ -158,7 +153,7 @@ impl Paxos {
         }
     }
 
-    /// Says a change of role, term or leader out of band, once.
+    /// Reports the status if the role, term or leader has changed.
     fn observe(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let seen = Some((self.role(), self.term(), self.leader));
         if self.observed != seen {
@@ -289,7 +284,7 @@ impl Machine for Paxos {
                 Part::Follower { .. } => {}
             },
             Input::Durable { through } => self.durable(through, now, effects),
-            // Paxos needs nobody shut off.
+            // Paxos does not use fencing.
             Input::Fenced { .. } => {}
         }
         self.observe(now, effects);
@@ -310,7 +305,7 @@ impl Machine for Paxos {
     }
 }
 
-/// Commands from the front of `commands` that fit one message: at least one, if there is one.
+/// The number of leading `commands` that fit in one message. At least one, unless `commands` is empty.
 fn fitting<'a>(commands: impl Iterator<Item = &'a Command>) -> usize {
     let mut bytes = 0;
     let mut count = 0;

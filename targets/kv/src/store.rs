@@ -1,9 +1,8 @@
-//! The applied state of the log-based modes: keys, locks, which requests have been applied, and a
-//! digest of everything that was.
+//! The applied state of the log-based modes: keys, locks, client sessions and a digest of the applied commands.
 //!
-//! A [`Store`] is a pure function of the commands applied to it, in order: replicas that applied
-//! the same log hold equal stores. It knows nothing of how the log came about, reads no clock
-//! (leases run on the time that commands carry) and is what a snapshot contains.
+//! A [`Store`] is a pure function of its command sequence, so replicas that applied the same log hold equal stores. It
+//! is independent of the replication protocol and reads no clock: leases use the timestamps in commands. A snapshot is
+//! a serialized store.
 
 mod locks;
 mod sessions;
@@ -23,42 +22,41 @@ pub use sessions::MAX_CLIENTS;
 use sessions::Sessions;
 pub use transaction::{Begun, Isolation};
 
-/// Whether every replica says its digest ([`Observation::Committed`](duress_target_api::Observation))
-/// after applying this index: every 64th, and before that each power of two, so that logs that differ
-/// are found out in short runs as well.
+/// Whether replicas report their digest ([`Observation::Committed`](duress_target_api::Observation)) after applying
+/// `index`. True for multiples of 64, and for smaller powers of two so that short runs also detect divergence.
 pub fn is_checkpoint(index: u64) -> bool {
     index.is_multiple_of(64) || (index < 64 && index.is_power_of_two())
 }
 
-/// What an operation gave.
+/// The result of an operation.
 pub type Outcome = Result<Reply, Refusal>;
 
 /// One entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Command {
-    /// Changes nothing: fills a slot that must not stay open.
+    /// Fills a log slot without changing the state.
     Noop,
     /// A client's request.
     Request {
-        /// What is asked, and by whom.
+        /// The request.
         request: Request,
-        /// The leader's wall clock when it proposed the request, since the Unix epoch. It drives
-        /// the [time](Store::time) by which leases are judged.
+        /// The leader's wall clock at proposal, since the Unix epoch. Advances the [time](Store::time) used for lease
+        /// expiry.
         at: Duration,
     },
-    /// A client's transaction that began some time before it is committed here.
+    /// The commit of a transaction whose read phase ran earlier.
     Transaction {
-        /// What is asked, and by whom.
+        /// The request.
         request: Request,
-        /// As of a request.
+        /// The leader's wall clock at proposal.
         at: Duration,
-        /// What it found when it began.
+        /// The result of the read phase.
         begun: Begun,
     },
 }
 
 impl Command {
-    /// The client's request that it is, if it is one.
+    /// The client request in this command, if any.
     pub fn request(&self) -> Option<&Request> {
         match self {
             Command::Noop => None,
@@ -66,7 +64,7 @@ impl Command {
         }
     }
 
-    /// About how many bytes the command takes in a message, for bounding messages.
+    /// The approximate encoded size in bytes, used to bound message sizes.
     pub fn size(&self) -> usize {
         match self {
             Command::Noop => 1,
@@ -76,7 +74,7 @@ impl Command {
     }
 }
 
-/// The state that the log's commands make, in order.
+/// The state produced by applying the log's commands in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
     index: u64,
@@ -85,21 +83,19 @@ pub struct Store {
     entries: BTreeMap<Key, Value>,
     locks: Locks,
     sessions: Sessions,
-    /// The keys that hold lists, none of which is in `entries`. This and what follows it are the last
-    /// fields, for [`to_bytes`](Store::to_bytes).
+    /// The list-valued keys, disjoint from `entries`. This field and `changed` must stay last: see
+    /// [`to_bytes`](Store::to_bytes).
     lists: BTreeMap<Key, VecDeque<Value>>,
-    /// Which command changed each key last; `None` where no transaction needs to know.
+    /// The index of the last write to each key, or `None` if no transaction needs conflict detection.
     changed: Option<BTreeMap<Key, u64>>,
 }
 
 impl Store {
-    /// Applies the next command of the log and gives its answer.
+    /// Applies the next command of the log and returns its result.
     ///
-    /// A request that changes something is applied at most once: a repetition gets the first
-    /// application's answer, and a request older than the client's latest gets
-    /// [`Refusal::Superseded`]. The last answer of [`MAX_CLIENTS`] clients is remembered, those
-    /// applied most recently; a repetition after more than that many other clients is not
-    /// recognised. Reads have nothing to repeat and are not remembered.
+    /// Writes are applied at most once. A retry gets the cached result, and a request older than the client's latest
+    /// gets [`Refusal::Superseded`]. Results are cached for the [`MAX_CLIENTS`] most recent clients, so a retry from an
+    /// evicted client is not detected. Reads are not cached.
     ///
     /// Takes time logarithmic in the number of keys, locks and clients.
     pub fn apply(&mut self, command: &Command) -> Outcome {
@@ -134,7 +130,7 @@ impl Store {
         outcome
     }
 
-    /// The answer of a reading operation from the state as it is; `None` for any other operation.
+    /// Evaluates a read-only operation on the current state. Returns `None` for any other operation.
     pub fn read(&self, op: &Op) -> Option<Reply> {
         match op {
             Op::Read { key } => Some(match self.entries.get(key) {
@@ -153,13 +149,13 @@ impl Store {
         }
     }
 
-    /// What a request that has been applied before gets: its answer, or [`Refusal::Superseded`] if
-    /// a later request of its client has been applied. `None` if it must be applied.
+    /// The cached result of a duplicate request, or [`Refusal::Superseded`] if the client has a later applied request.
+    /// `None` if the request is new.
     pub fn seen(&self, request: &Request) -> Option<Outcome> {
         self.sessions.seen(request.client, request.sequence)
     }
 
-    /// How many commands have been applied; the index of the last one, counted from one.
+    /// The number of applied commands, which is also the one-based index of the last.
     pub fn index(&self) -> u64 {
         self.index
     }
@@ -170,13 +166,13 @@ impl Store {
         self.digest
     }
 
-    /// Replicated time: the latest wall clock reading that any applied command carries. A lease
-    /// runs out when it passes the lease's end, on every replica at the same index.
+    /// Replicated time: the latest timestamp of any applied command. Leases expire by this time, and so at the same
+    /// index on every replica.
     pub fn time(&self) -> Duration {
         self.time
     }
 
-    /// How many keys are set.
+    /// The number of keys.
     pub fn len(&self) -> usize {
         self.entries.len() + self.lists.len()
     }
@@ -186,10 +182,9 @@ impl Store {
         self.len() == 0
     }
 
-    /// The state as bytes, for snapshots. Of the last fields nothing is said where they are empty, as
-    /// before there were any.
+    /// Serializes the state for a snapshot. Empty trailing fields are omitted, to match the format that predates them.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = postcard::to_allocvec(self).expect("maps and integers can be written to growing memory");
+        let mut bytes = postcard::to_allocvec(self).expect("maps and integers always serialize to a Vec");
         let empty = if self.changed.is_some() { 0 } else { 1 + usize::from(self.lists.is_empty()) };
         bytes.truncate(bytes.len() - empty);
         bytes
@@ -204,9 +199,9 @@ impl Store {
         }
     }
 
-    /// The state from what [`to_bytes`](Store::to_bytes) gave; `None` for anything else.
+    /// Decodes the output of [`to_bytes`](Store::to_bytes). Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Store> {
-        // The last fields, where nothing is said of them; otherwise nobody reads these.
+        // The zeros stand in for omitted trailing fields, and are otherwise ignored.
         postcard::from_bytes(&[bytes, &[0, 0]].concat()).ok()
     }
 
@@ -241,12 +236,12 @@ impl Store {
 }
 
 fn chain(digest: u64, command: &Command) -> u64 {
-    // Most commands are short: no memory is asked for them.
+    // Most commands are short enough to encode without allocating.
     let mut short = [0; 128];
     if let Ok(bytes) = postcard::to_slice(command, &mut short) {
         return xxhash_rust::xxh3::xxh3_64_with_seed(bytes, digest);
     }
-    let bytes = postcard::to_allocvec(command).expect("strings and integers can be written to growing memory");
+    let bytes = postcard::to_allocvec(command).expect("strings and integers always serialize to a Vec");
     xxhash_rust::xxh3::xxh3_64_with_seed(&bytes, digest)
 }
 

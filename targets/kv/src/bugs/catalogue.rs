@@ -1,4 +1,4 @@
-//! What is known of each planted bug.
+//! Descriptions and trigger conditions of the planted bugs.
 
 use super::Mode::{self, Paxos, PrimaryBackup, Quorum};
 use super::Trigger::{self, ClockDrift, Crash, Network, Partition, Pause, PowerLoss, SlowDisk};
@@ -39,7 +39,7 @@ const fn retries(needs: Needs) -> Needs {
 /// Snapshots are taken often enough to matter in a short run.
 const SNAPSHOTS: &[(Mode, &str, &str)] = &[(Paxos, "snapshot_every", "50"), (PrimaryBackup, "snapshot_every", "64")];
 
-/// A lease outlasts the election timeout, which otherwise ends it in time.
+/// A lease longer than the election timeout. Otherwise the timeout masks lease bugs.
 const LONG_LEASE: &[(Mode, &str, &str)] =
     &[(Paxos, "reads", "lease"), (Paxos, "election_timeout", "300ms"), (Paxos, "lease", "900ms")];
 

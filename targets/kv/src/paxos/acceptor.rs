@@ -1,4 +1,4 @@
-//! The follower's side of phase 2: accepting, in order, and answering.
+//! The follower's side of phase 2: accepting entries in order and acknowledging them.
 
 use std::sync::Arc;
 
@@ -10,8 +10,7 @@ use crate::bugs::Bug;
 use crate::store::{Command, is_checkpoint};
 
 impl Paxos {
-    /// Takes the sender of a leader's message for the leader, unless a higher ballot has been
-    /// promised; says whether it did.
+    /// Recognizes `from` as the leader unless a higher ballot has been promised. Returns true on success.
     pub(super) fn follow(
         &mut self,
         from: NodeId,
@@ -37,28 +36,27 @@ impl Paxos {
         self.heard = Some(now.monotonic);
         self.postpone(now);
         if self.config.reads == Reads::Lease {
-            // A majority promised this ballot, so whatever lease this node granted another
-            // leader has already run out at enough nodes.
+            // A majority promised this ballot, so any lease granted to another leader has expired on enough nodes.
             self.grant = Grant { to: Some(from), until: now.monotonic + self.config.lease };
         }
         self.last_round = self.last_round.max(round);
         true
     }
 
-    /// Promises a ballot above the present one. Nothing may speak of it before it is on disk.
+    /// Promises a higher ballot. No message may reveal the promise before it is durable.
     pub(super) fn promise(&mut self, ballot: Ballot, effects: &mut Effects<Self>) {
         self.promised = ballot;
         self.highest_round = self.highest_round.max(ballot.round);
         self.write(Record::Promise { ballot }, effects);
         self.promise_position = self.journal.written();
-        // What was accepted in earlier ballots does not count in this one, unless it is chosen.
+        // Entries accepted in earlier ballots do not count in this one, unless they are chosen.
         self.accepted = self.commit();
         self.synced = self.commit();
         if !self.bug(Bug::AcceptanceOutlivesPromise) {
             self.syncing.clear();
         }
-        // Rounds are counted by each leader for itself: an earlier one's must not be echoed to this
-        // one, who would take it for an answer to what it has yet to ask.
+        // Each leader numbers its own rounds. The new leader would mistake an echo of its predecessor's round for an
+        // acknowledgement of a round that it has not sent yet.
         self.last_round = Round::default();
         self.missing = false;
         self.owes_answer = false;
@@ -84,7 +82,7 @@ impl Paxos {
         self.learn(commit, effects);
     }
 
-    /// Accepts commands, in the ballot promised, in the slots after those accepted.
+    /// Accepts `commands` in the promised ballot, in the slots following `accepted`.
     pub(super) fn accept_new(&mut self, commands: Arc<Vec<Command>>, effects: &mut Effects<Self>) {
         let (ballot, first) = (self.promised, self.accepted + 1);
         for command in commands.iter() {
@@ -102,14 +100,13 @@ impl Paxos {
         }
     }
 
-    /// Applies what the leader says is chosen. What was accepted in the leader's ballot is what
-    /// the leader proposed, and in a chosen slot that is what was chosen.
+    /// Applies entries up to the leader's commit index. An entry accepted in the leader's ballot equals the leader's
+    /// proposal, and so equals the chosen value in a chosen slot.
     fn learn(&mut self, commit: u64, effects: &mut Effects<Self>) {
         self.apply_through(commit.min(self.accepted), effects);
     }
 
-    /// Answers the leader's latest message, or leaves that to the time when the promise of its
-    /// ballot is on disk.
+    /// Acknowledges the leader's latest message, deferring until the promise for its ballot is durable.
     pub(super) fn answer_leader(&mut self, effects: &mut Effects<Self>) {
         let Some(leader) = self.leader.filter(|leader| *leader != self.me) else { return };
         self.owes_answer = self.promise_position > self.journal.durable_position();
@@ -122,7 +119,7 @@ impl Paxos {
         effects.send(leader, Message::Accepted { ballot, round, through: self.synced, missing_from });
     }
 
-    /// Applies every slot up to `commit`, which must be chosen, and answers who waits for it.
+    /// Applies every slot up to `commit`, which must be chosen, and responds to the waiting clients.
     pub(super) fn apply_through(&mut self, commit: u64, effects: &mut Effects<Self>) {
         while self.commit() < commit {
             let Some(entry) = self.log.get(self.commit() + 1) else { break };
@@ -142,7 +139,7 @@ impl Paxos {
         self.snapshot_when_due(effects);
     }
 
-    /// Appends a record and asks for it to reach the disk.
+    /// Appends a record and requests a sync.
     pub(super) fn write(&mut self, record: Record, effects: &mut Effects<Self>) {
         self.journal.append(record, effects);
         self.records += 1;

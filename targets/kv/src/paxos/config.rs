@@ -1,4 +1,4 @@
-//! What is fixed for the life of a Paxos cluster.
+//! The static configuration of a Paxos cluster.
 
 use std::time::Duration;
 
@@ -13,48 +13,46 @@ use crate::store::Isolation;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Config {
-    /// How many nodes there are, [`MOST_NODES`](crate::MOST_NODES) at most; all are members for the life of the cluster.
+    /// The number of nodes, at most [`crate::MOST_NODES`]. Membership is static.
     pub nodes: u16,
-    /// Decides the election timeouts.
+    /// Seeds the randomized election timeouts.
     #[serde(with = "seed")]
     pub seed: Seed,
-    /// How reads are answered.
+    /// The read mode.
     pub reads: Reads,
-    /// How transactions that read and write are kept apart.
+    /// The isolation level of read-write transactions.
     pub isolation: Isolation,
-    /// A leader that has nothing to say says so this often.
+    /// The heartbeat interval of an idle leader.
     pub heartbeat: Duration,
-    /// A follower that hears from no leader for this long, up to twice as long by the seed,
-    /// campaigns; a leader that hears from no majority for this long steps down.
+    /// A follower campaigns after a random one to two times this long without hearing from a leader. A leader steps
+    /// down after this long without hearing from a majority.
     pub election_timeout: Duration,
-    /// For how long a follower that answers a leader makes no promises to others
-    /// ([`Reads::Lease`] only). A lease longer than the election timeout delays elections.
+    /// The time for which a follower refuses promises to other nodes after acknowledging a leader ([`Reads::Lease`]
+    /// only). A lease longer than the election timeout delays elections.
     pub lease: Duration,
-    /// By how much the rates of two nodes' monotonic clocks may differ, in parts per million.
-    /// Lease reads are safe only if they differ by no more.
+    /// The maximum rate difference between two nodes' monotonic clocks, in parts per million. Lease reads are safe only
+    /// within this bound.
     pub max_clock_drift_ppm: u32,
-    /// After how many entries the log on disk is replaced by a snapshot.
+    /// The number of entries between snapshots.
     pub snapshot_every: u64,
-    /// A planted bug. None in earnest.
+    /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
 
-/// How reads are answered.
+/// The read mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
-    /// In the order of the log: the leader answers from its state after a majority has confirmed,
-    /// in a round of messages begun after the read arrived, that it still leads (the *read index*
-    /// of Ongaro's thesis, section 6.4). As safe as a log entry per read, without the disk.
-    /// Relies on no clock.
+    /// The leader responds after a majority has confirmed its leadership in a round that started after the read arrived
+    /// (the *read index* of Ongaro's thesis, section 6.4). As safe as logging each read, but needs no disk write. Does
+    /// not depend on clocks.
     #[default]
     Log,
-    /// The leader answers at once while a majority has promised, for a time, to follow no other.
-    /// Linearizable as long as monotonic clocks run at rates within
-    /// [`Config::max_clock_drift_ppm`] of each other.
+    /// The leader responds immediately while it holds a lease from a majority. Linearizable as long as monotonic clock
+    /// rates are within [`Config::max_clock_drift_ppm`] of each other.
     Lease,
-    /// Any node answers from what it has applied: stale on purpose.
+    /// Any node responds from its applied state. Intentionally allows stale reads.
     Local,
 }
 
@@ -75,8 +73,7 @@ impl Config {
         }
     }
 
-    /// The part of a lease that its holder may use: what is left if its clock is slow, or a
-    /// granter's is fast, by as much as is allowed.
+    /// The lease duration minus the margin for the maximum clock drift.
     pub(super) fn usable_lease(&self) -> Duration {
         if self.bug == Some(Bug::LeaseIgnoresClockDrift) {
             return self.lease;
@@ -92,7 +89,7 @@ impl Default for Config {
     }
 }
 
-/// A seed is written as its number.
+/// Serializes a seed as a plain number.
 mod seed {
     use duress_core::seed::Seed;
     use serde::{Deserialize, Deserializer, Serializer};

@@ -1,4 +1,4 @@
-//! Becoming leader: pre-vote, phase 1, and giving way.
+//! Leader election: pre-vote, phase 1 and stepping down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +26,7 @@ enum Stage {
         granted: BTreeSet<NodeId>,
     },
     Prepare {
-        /// The journal's position of the own promise.
+        /// The journal position of this node's own promise.
         position: u64,
         promises: BTreeMap<NodeId, Promised>,
     },
@@ -41,12 +41,12 @@ pub(super) struct Promised {
 }
 
 impl Paxos {
-    /// Puts the next campaign off by this attempt's timeout.
+    /// Resets the election deadline using the current attempt's timeout.
     pub(super) fn postpone(&mut self, now: Reading) {
         self.deadline = now.monotonic + self.timeout;
     }
 
-    /// Begins another attempt, with a timeout of its own.
+    /// Starts a new attempt with a fresh random timeout.
     fn begin_attempt(&mut self) {
         self.attempt += 1;
         self.timeout = self.draw_timeout();
@@ -90,7 +90,7 @@ impl Paxos {
         !matches!(self.part, Part::Leader(_)) && self.heard.is_none_or(silent)
     }
 
-    /// Whether a promise to a candidate with this commit index can hold all it needs.
+    /// Whether a promise can carry all the entries missing from a candidate with this commit index.
     fn can_bring_up_to_date(&self, commit: u64) -> bool {
         commit >= self.log.base()
             && self.commit().saturating_sub(commit) <= MAX_LAG
@@ -113,7 +113,7 @@ impl Paxos {
         self.check_pre_votes(now, effects);
     }
 
-    /// Asks whoever has not answered yet.
+    /// Sends the current vote request to every peer whose vote is outstanding.
     fn ask_again(&mut self, effects: &mut Effects<Self>) {
         let Part::Candidate(Candidate { ballot, stage }) = &self.part else { return };
         let (ballot, commit) = (*ballot, self.commit());
@@ -171,7 +171,7 @@ impl Paxos {
                 by.insert(from);
                 self.check_pre_votes(now, effects);
             } else if highest_round >= ballot.round {
-                // Ask for a ballot that can be had.
+                // Retry with a ballot above the highest round seen.
                 *asked = Ballot { round: self.highest_round.saturating_add(1), node: self.me };
                 by.clear();
             }
@@ -185,7 +185,7 @@ impl Paxos {
         }
     }
 
-    /// Phase 1a. The own promise comes first: a ballot is never used by two lives of a node.
+    /// Phase 1a. Persists this node's own promise first, so that a ballot is never reused after a restart.
     pub(super) fn prepare(&mut self, ballot: Ballot, now: Reading, effects: &mut Effects<Self>) {
         if ballot <= self.promised || self.bound_elsewhere(self.me, now) {
             return;
@@ -263,7 +263,7 @@ impl Paxos {
         }
     }
 
-    /// Leads once a majority has promised, this node's own promise on disk among them.
+    /// Becomes leader once a majority has promised and this node's own promise is durable.
     pub(super) fn check_promises(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let durable = self.journal.durable_position();
         let majority = self.majority();
@@ -279,8 +279,8 @@ impl Paxos {
         self.lead(commands, now, effects);
     }
 
-    /// What phase 1 obliges the leader to propose in the slots above its commit index: what is
-    /// chosen, else what was accepted in the highest ballot ("Paxos Made Simple", section 2.2).
+    /// The commands that a new leader must propose above its commit index: in each slot the chosen value, or else the
+    /// value accepted in the highest ballot ("Paxos Made Simple", section 2.2).
     fn to_propose_again(&self, promises: impl Iterator<Item = Promised>) -> Vec<Command> {
         let first = self.commit() + 1;
         let mut best: BTreeMap<u64, (bool, Ballot, Command)> = self
@@ -311,14 +311,14 @@ impl Paxos {
             return;
         }
         match self.part {
-            // A node that promised more can't follow; with a higher ballot it can. What is under
-            // way stays so: phase 1 finds it again.
+            // A node that promised a higher ballot cannot follow, so move to a ballot above that one. Phase 1 recovers
+            // the proposals in flight.
             Part::Leader(_) => {
                 let ballot = Ballot { round: self.highest_round.saturating_add(1), node: self.me };
                 self.prepare(ballot, now, effects);
             }
             Part::Candidate(_) if self.bug(Bug::DuellingProposers) => self.campaign(now, effects),
-            // Somebody else tries as well: leave it the field for a random time.
+            // Another candidate is competing. Back off for a random time.
             Part::Candidate(_) => {
                 self.become_follower(None, now, effects);
                 self.begin_attempt();
@@ -329,7 +329,7 @@ impl Paxos {
         }
     }
 
-    /// Stops leading or campaigning; whoever waits for an answer gets one.
+    /// Stops leading or campaigning, and responds to all waiting clients.
     pub(super) fn become_follower(&mut self, leader: Option<NodeId>, now: Reading, effects: &mut Effects<Self>) {
         if matches!(self.part, Part::Follower { .. }) {
             return;
@@ -337,7 +337,7 @@ impl Paxos {
         self.part = Part::Follower { returning: false };
         self.leader = leader;
         if self.grant.to == Some(self.me) {
-            // Its own lease: it serves no reads any more.
+            // Give up this node's own lease, since it no longer serves reads.
             self.grant = Grant::default();
         }
         self.dismiss(leader, effects);
@@ -346,8 +346,8 @@ impl Paxos {
     }
 }
 
-/// As whose vote an answer counts: its sender's. With [`Bug::VoteCountedTwice`] a second answer is
-/// another voter's, one that doesn't exist.
+/// The node to which a vote is attributed, normally its sender. [`Bug::VoteCountedTwice`] attributes a duplicate vote
+/// to a nonexistent node.
 fn voter(config: &Config, from: NodeId, mut voted: impl FnMut(&NodeId) -> bool) -> NodeId {
     if config.bug == Some(Bug::VoteCountedTwice) && voted(&from) {
         return NodeId(from.0.saturating_add(config.nodes));

@@ -1,5 +1,4 @@
-//! Leading: phase 2 in batches, what followers have, what is chosen, and how fresh the majority's
-//! support is.
+//! The leader: batched phase 2, follower progress, commitment and leadership confirmation.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,41 +12,39 @@ use crate::MOST_NODES;
 use crate::bugs::Bug;
 use crate::store::Command;
 
-/// How many batches may be proposed and not yet chosen. Requests that arrive meanwhile share the
-/// next one: two keep disk and network busy, more would only make batches smaller.
+/// The maximum number of batches in flight. Two keep the disk and network busy; more would only make batches smaller.
 const MAX_BATCHES: usize = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    /// In the order of their numbers.
+    /// Ordered by node id.
     pub followers: Vec<Follower>,
-    /// The last slots of the batches under way.
+    /// The last slot of each batch in flight.
     batches: VecDeque<u64>,
-    /// Reads may be answered once this slot is applied: everything chosen before this leader's
-    /// time lies below.
+    /// Reads may be served once this slot is applied. It covers everything chosen in earlier ballots.
     ready: u64,
     /// The latest round sent for waiting reads.
     read_round: u64,
     pub outgoing: Option<Outgoing>,
 }
 
-/// What a leader knows of a follower.
+/// The leader's view of a follower's progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
     node: NodeId,
     /// The next slot to send.
     pub next: u64,
-    /// Every slot up to this one is on its disk.
+    /// The follower has every slot up to this one on disk.
     acked: u64,
-    /// The latest round it answered.
+    /// The latest round that the follower acknowledged.
     acked_round: Round,
-    /// Whether it has answered in this ballot at all.
+    /// Whether the follower has responded in this ballot.
     answered: bool,
     heard: Duration,
     sent: Duration,
-    /// The last gap it reported, and when it was last filled.
+    /// The last reported gap, and the time of its last retransmission.
     filled: Option<(u64, Duration)>,
-    /// How much of the outgoing snapshot it has.
+    /// The number of bytes of the outgoing snapshot that the follower has received.
     pub received: u64,
 }
 
@@ -58,7 +55,7 @@ impl Leader {
 }
 
 impl Paxos {
-    /// Begins to lead, by proposing what phase 1 found.
+    /// Becomes leader and proposes the commands recovered in phase 1.
     pub(super) fn lead(&mut self, mut commands: Vec<Command>, now: Reading, effects: &mut Effects<Self>) {
         let next = self.commit() + 1;
         let follower = |node| Follower {
@@ -102,7 +99,7 @@ impl Paxos {
         Round { number: self.round, sent: now.monotonic }
     }
 
-    /// Proposes what waits, in batches, as far as the bound on batches allows.
+    /// Proposes pending requests until `MAX_BATCHES` are in flight.
     pub(super) fn flush(&mut self, now: Reading, effects: &mut Effects<Self>) {
         while let Part::Leader(leader) = &self.part
             && leader.batches.len() < MAX_BATCHES
@@ -124,7 +121,7 @@ impl Paxos {
         let Part::Leader(leader) = &mut self.part else { return };
         leader.batches.push_back(last);
         for follower in &mut leader.followers {
-            // One that is behind gets what it misses first, one that is silent only heartbeats.
+            // A lagging follower must catch up first. An unresponsive follower gets only heartbeats.
             let silent = now.monotonic.saturating_sub(follower.heard) >= self.config.election_timeout;
             if follower.next == first && !silent {
                 follower.next = last + 1;
@@ -159,11 +156,10 @@ impl Paxos {
         effects.set_timer(Timer::Tick, self.config.heartbeat);
     }
 
-    /// The greatest value that a majority of the nodes has reached, this node among them with
-    /// `own`.
+    /// The greatest value that a majority has reached, counting this node as `own`.
     fn by_majority<T: Ord + Copy>(&self, own: T, of: impl Fn(&Follower) -> T) -> T {
         let Part::Leader(leader) = &self.part else { return own };
-        // Asked for after every answer, so they are sorted in place, the greatest first: they are few.
+        // This runs on every acknowledgement and clusters are small, so use a descending insertion sort on the stack.
         let mut values = [own; MOST_NODES];
         for (place, follower) in (1..MOST_NODES).zip(&leader.followers) {
             let (value, mut at) = (of(follower), place);
@@ -191,11 +187,11 @@ impl Paxos {
         follower.acked = follower.acked.max(through.min(last));
         follower.next = follower.next.max(through.min(last) + 1);
         let has_all_sent = follower.next == through.saturating_add(1);
-        // Sending a snapshot doesn't move `next` on, so that is a gap until the follower has it on disk.
+        // Sending a snapshot does not advance `next`, so the gap remains until the follower has synced the snapshot.
         let gap = missing_from.or((has_all_sent && follower.next <= base).then_some(through));
         let send = match gap {
             Some(slot) => {
-                // Answers to several messages may report the same gap: fill it once.
+                // Several acknowledgements may report the same gap. Retransmit only once.
                 let again = follower
                     .filled
                     .is_none_or(|(filled, at)| filled != slot || now.monotonic.saturating_sub(at) >= patience);
@@ -214,7 +210,7 @@ impl Paxos {
         self.serve_reads(now, effects);
     }
 
-    /// Notes that a follower supports this leader, as of a round.
+    /// Records a follower's acknowledgement of `round`.
     pub(super) fn heard_from(&mut self, from: NodeId, round: Round, now: Reading) -> Option<&mut Follower> {
         let Part::Leader(leader) = &mut self.part else { return None };
         let follower = leader.follower(from)?;
@@ -224,7 +220,7 @@ impl Paxos {
         Some(follower)
     }
 
-    /// Sends a follower what it doesn't have yet, as far as one message goes.
+    /// Sends a follower the next message's worth of missing entries.
     pub(super) fn send_next(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
         let Part::Leader(leader) = &mut self.part else { return };
         let Some(next) = leader.follower(to).map(|follower| follower.next) else { return };
@@ -246,7 +242,7 @@ impl Paxos {
         }
     }
 
-    /// Applies what a majority has accepted, and proposes what waited for room.
+    /// Applies the entries accepted by a majority, then proposes pending requests.
     pub(super) fn advance(&mut self, now: Reading, effects: &mut Effects<Self>) {
         if self.log.last() > self.commit() {
             let chosen = self.by_majority(self.synced, |follower| follower.acked);
@@ -289,7 +285,7 @@ impl Paxos {
             && supported_at().is_some_and(|sent| now.monotonic < sent + self.config.usable_lease())
     }
 
-    /// The round that a majority must answer before a read that comes now is answered: the next.
+    /// The round that a majority must acknowledge before a new read is served, which is the next round.
     pub(super) fn round_of_reads(&self) -> u64 {
         if self.bug(Bug::ReadJoinsRoundUnderWay)
             && let Part::Leader(leader) = &self.part
@@ -300,8 +296,7 @@ impl Paxos {
         self.round + 1
     }
 
-    /// Answers the reads that a majority has confirmed, and begins a round for the others unless
-    /// one is under way.
+    /// Serves the confirmed reads, and starts a round for the rest unless one is in flight.
     pub(super) fn serve_reads(&mut self, now: Reading, effects: &mut Effects<Self>) {
         if self.desk.reads.is_empty() || !self.caught_up() {
             return;
@@ -315,8 +310,8 @@ impl Paxos {
             if self.desk.reads.is_empty() || leader.read_round > confirmed {
                 return;
             }
-            // Asking just enough followers, those heard from last, halves the messages; the
-            // heartbeat asks the others if one of them is gone.
+            // Contacting only the most recently heard quorum halves the messages. If one of its members is down, the
+            // next heartbeat reaches the others.
             let mut heard: Vec<(Duration, NodeId)> =
                 leader.followers.iter().map(|follower| (follower.heard, follower.node)).collect();
             heard.sort_unstable_by(|a, b| b.cmp(a));

@@ -1,4 +1,4 @@
-//! The log in memory: what has been accepted, slot by slot, without holes.
+//! The in-memory log of accepted entries, which has no gaps.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ pub(super) struct Entry {
     pub command: Command,
 }
 
-/// Entries of slots `base + 1 ..= last`. Slots up to `base` are chosen, applied and forgotten.
+/// Entries of slots `base + 1 ..= last`. Slots up to `base` are chosen, applied and compacted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Log {
     base: u64,
@@ -28,7 +28,7 @@ impl Log {
         self.base + self.entries.len() as u64
     }
 
-    /// About how many bytes the entries take.
+    /// The approximate size of the entries in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -37,7 +37,7 @@ impl Log {
         self.entries.get(usize::try_from(slot.checked_sub(self.base + 1)?).ok()?)
     }
 
-    /// Sets a slot after `base` that is there or is the next; says whether it was one.
+    /// Overwrites or appends an entry. Returns false unless `base < slot <= last + 1`.
     pub(super) fn set(&mut self, slot: u64, entry: Entry) -> bool {
         if slot <= self.base || slot > self.last() + 1 {
             return false;
@@ -53,21 +53,21 @@ impl Log {
         true
     }
 
-    /// The entries from a slot after `base` on.
+    /// The entries starting at `slot`, which must be after `base`.
     pub(super) fn from(&self, slot: u64) -> impl Iterator<Item = &Entry> {
         let skip = usize::try_from(slot.saturating_sub(self.base + 1)).unwrap_or(usize::MAX);
         self.entries.range(skip.min(self.entries.len())..)
     }
 
-    /// As many commands from a slot on as fit one message.
+    /// The commands starting at `slot` that fit in one message.
     pub(super) fn chunk(&self, slot: u64) -> Vec<Command> {
         let count = fitting(self.from(slot).map(|entry| &entry.command));
         self.from(slot).take(count).map(|entry| entry.command.clone()).collect()
     }
 
-    /// Forgets every slot after `last`
-    /// ([`Bug::AcceptorForgetsAfterSnapshot`](crate::bugs::Bug::AcceptorForgetsAfterSnapshot) only:
-    /// what was accepted is never to be forgotten).
+    /// Discards every slot after `last`. Only for
+    /// [`Bug::AcceptorForgetsAfterSnapshot`](crate::bugs::Bug::AcceptorForgetsAfterSnapshot): a correct acceptor never
+    /// discards accepted entries.
     pub(super) fn forget_beyond(&mut self, last: u64) {
         let kept = usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX);
         self.bytes -=
@@ -75,7 +75,7 @@ impl Log {
         self.entries.truncate(kept);
     }
 
-    /// Forgets every slot up to `base`, which may lie beyond the last.
+    /// Discards every slot up to `base`, which may be past the end of the log.
     pub(super) fn forget_through(&mut self, base: u64) {
         while self.base < base {
             match self.entries.pop_front() {

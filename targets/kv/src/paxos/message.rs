@@ -1,4 +1,4 @@
-//! What Paxos nodes say to each other, write to their logs, and set timers for.
+//! Paxos messages, log records and timers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::Command;
 
-/// A ballot: who proposes, and in which of its attempts. Ordered by round, then node; no two
-/// nodes ever propose in the same one. The default stands before every real ballot.
+/// A ballot, ordered by round and then node. Each ballot has a single proposer. The default precedes every real ballot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// Counts from one.
@@ -25,39 +24,38 @@ impl Default for Ballot {
 }
 
 impl Ballot {
-    /// The ballot as one growing number, distinct for distinct ballots of a cluster of `nodes`.
+    /// Maps the ballot to an order-preserving number that is unique in a cluster of `nodes`.
     pub fn number(self, nodes: u16) -> u64 {
         self.round.saturating_mul(u64::from(nodes)).saturating_add(u64::from(self.node.0))
     }
 }
 
-/// Names a message of a leader; echoed in the answer, so that the leader knows how fresh the
-/// follower's support is.
+/// Identifies a leader's message. Followers echo it so that the leader knows how recent an acknowledgement is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Round {
-    /// Increases with every broadcast of one life of the leader.
+    /// Increases with every broadcast within an incarnation of the leader.
     pub number: u64,
     /// The leader's monotonic clock when it was sent.
     pub sent: Duration,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// "Would you promise me this ballot?" Changes nothing at the receiver.
+    /// Asks whether the receiver would promise `ballot`, without changing its state.
     PreVote {
         /// The ballot that would be prepared.
         ballot: Ballot,
         /// The sender's commit index.
         commit: u64,
     },
-    /// The answer.
+    /// The response to `PreVote`.
     PreVoted {
         /// The ballot asked about.
         ballot: Ballot,
         /// The highest round the receiver has seen.
         highest_round: u64,
-        /// Whether it would.
+        /// Whether the responder would promise the ballot.
         granted: bool,
     },
     /// Phase 1a, for every slot above the sender's commit index.
@@ -75,12 +73,12 @@ pub enum Message {
         first: u64,
         /// The promiser's commit index: entries up to it are chosen.
         commit: u64,
-        /// What the promiser has accepted from `first` on, with the ballots it was accepted in.
+        /// The accepted commands starting at `first`, each with its ballot.
         entries: Vec<(Ballot, Command)>,
     },
-    /// A prepare or accept came too late.
+    /// Rejects a `Prepare` or `Accept` with a stale ballot.
     Reject {
-        /// The ballot that came too late.
+        /// The rejected ballot.
         ballot: Ballot,
         /// The ballot promised instead.
         promised: Ballot,
@@ -95,10 +93,10 @@ pub enum Message {
         commit: u64,
         /// The slot of the first command, or the next to come.
         first: u64,
-        /// What is proposed.
+        /// The proposed commands.
         commands: Arc<Vec<Command>>,
     },
-    /// Phase 2b for every slot up to one.
+    /// Phase 2b for every slot up to `through`.
     Accepted {
         /// The leader's ballot.
         ballot: Ballot,
@@ -106,10 +104,10 @@ pub enum Message {
         round: Round,
         /// The follower has, on disk, every slot up to this one.
         through: u64,
-        /// The follower has missed something: the last slot before the gap.
+        /// The last slot before the gap, if the follower's log has one.
         missing_from: Option<u64>,
     },
-    /// A piece of a snapshot, for a follower whose gap the leader's log no longer covers.
+    /// A snapshot chunk, for a follower that needs entries which the leader has compacted.
     Snapshot {
         /// The leader's ballot.
         ballot: Ballot,
@@ -117,34 +115,34 @@ pub enum Message {
         round: Round,
         /// The last slot that the snapshot covers.
         index: u64,
-        /// Where in the snapshot the piece belongs.
+        /// The chunk's byte offset in the snapshot.
         offset: u64,
-        /// How long the snapshot is.
+        /// The snapshot's size in bytes.
         total: u64,
-        /// The piece.
+        /// The chunk.
         bytes: Arc<Vec<u8>>,
     },
-    /// How much of a snapshot has arrived.
+    /// Acknowledges snapshot chunks.
     SnapshotReceived {
         /// The leader's ballot.
         ballot: Ballot,
         /// The latest round that reached the follower.
         round: Round,
-        /// Which snapshot.
+        /// The last slot that the snapshot covers.
         index: u64,
-        /// How many of its bytes are there, without a gap.
+        /// The number of contiguous bytes received.
         received: u64,
     },
 }
 
-/// What is written to the log.
+/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// A piece of a snapshot; pieces stand in order at the start of the log.
+    /// A snapshot chunk. Chunks appear in order at the start of the log.
     Snapshot {
-        /// The piece.
+        /// The chunk.
         bytes: Vec<u8>,
-        /// Whether it is the last one.
+        /// Whether this is the last chunk.
         last: bool,
     },
     /// No ballot below this one will be accepted or promised.
@@ -156,20 +154,20 @@ pub enum Record {
     Accept {
         /// The ballot they were accepted in.
         ballot: Ballot,
-        /// The commit index when they were: what the log held up to it is final.
+        /// The commit index at the time of acceptance. Entries up to it are final.
         commit: u64,
-        /// The slot of the first.
+        /// The slot of the first command.
         first: u64,
         /// The commands.
         commands: Arc<Vec<Command>>,
     },
 }
 
-/// What timers are for.
+/// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Nobody leads, perhaps.
+    /// The election timeout.
     Election,
-    /// A leader's heartbeat, or a candidate's repetition of what it asked.
+    /// A leader's heartbeat, or a candidate's retransmission of vote requests.
     Tick,
 }

@@ -1,4 +1,4 @@
-//! Starting with what the disk holds, and keeping that short.
+//! Log recovery and compaction.
 
 use std::sync::Arc;
 
@@ -10,8 +10,7 @@ use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
 
-/// The log on disk is replaced by a snapshot once its entries take about this many bytes,
-/// however few they are.
+/// The approximate log size that triggers a snapshot regardless of the entry count.
 const MAX_LOG_BYTES: usize = 32 << 20;
 
 impl Paxos {
@@ -27,7 +26,7 @@ impl Paxos {
         }
         self.postpone(now);
         if fresh && self.me == NodeId(0) {
-            // Nobody leads a cluster that has just been made: don't wait to find out.
+            // A new cluster has no leader, so campaign immediately.
             self.deadline = now.monotonic;
         }
         if !fresh && self.config.reads == Reads::Lease && !self.bug(Bug::LeaseGrantLostOnRestart) {
@@ -36,7 +35,7 @@ impl Paxos {
         self.election_timer(now, effects);
     }
 
-    /// Takes in the records, or finds that they make no sense.
+    /// Replays the recovered records. Returns `None` if they are inconsistent.
     fn replay(&mut self, mut recovered: Vec<Record>) -> Option<()> {
         if self.bug(Bug::LastRecordDroppedOnRestart) {
             recovered.pop();
@@ -88,7 +87,7 @@ impl Paxos {
     pub(super) fn snapshot_when_due(&mut self, effects: &mut Effects<Self>) {
         let every = self.config.snapshot_every.max(1);
         let entries = self.commit() - self.snapshot_index;
-        // Records that bring no entries (promises, repeated acceptances) add up as well.
+        // Records that add no entries (promises, repeated acceptances) also grow the log.
         if entries >= every || self.records >= every.saturating_mul(2).saturating_add(1000) || self.too_many_bytes() {
             self.write_snapshot(effects);
             // Some chosen entries stay in memory for followers that are only a little behind.
@@ -101,7 +100,7 @@ impl Paxos {
         self.log.bytes() > MAX_LOG_BYTES && self.log.base() < self.commit()
     }
 
-    /// Replaces the log on disk by the state and what has been accepted beyond it.
+    /// Rewrites the log as a snapshot followed by the uncommitted entries.
     pub(super) fn write_snapshot(&mut self, effects: &mut Effects<Self>) {
         let state = self.store.to_bytes_with(self.config.bug);
         let pieces = state.len().div_ceil(CHUNK);

@@ -1,4 +1,4 @@
-//! The clients' desk: who waits for what.
+//! Client request handling.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,36 +10,36 @@ use crate::api::{ClientId, Op, Refusal, Request, Response, Step};
 use crate::bugs::Bug;
 use crate::store::{Begun, Command, Isolation, Outcome};
 
-/// How many changes, and how many reads, may wait at a leader.
+/// The maximum number of outstanding writes at a leader, and separately of reads.
 const MAX_WAITING: usize = 4096;
-/// How many requests a batch holds at most.
+/// The maximum number of requests in a batch.
 const MAX_BATCH: usize = 1024;
 
-/// A client and its sequence number: the name of a request, whichever attempt it is.
+/// A client and sequence number, which identify a request across retries.
 type Name = (ClientId, u64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Desk {
-    /// Changes not yet proposed: they can be refused for certain.
+    /// Writes not yet proposed, which can still fail definitely.
     pub pending: VecDeque<Pending>,
-    /// Who waits for each change, proposed or not.
+    /// The client attempt waiting for each write, whether proposed or not.
     waiting: BTreeMap<Name, RequestId>,
     /// Reads, in the order of their rounds.
     pub reads: VecDeque<WaitingRead>,
 }
 
-/// A change that waits for room in a batch.
+/// A write waiting for room in a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Pending {
     request: Request,
-    /// What a transaction found when it began, if it begins before it is committed.
+    /// The result of the transaction's read phase, if it has a separate one.
     begun: Option<Begun>,
 }
 
-/// Something to be read once the majority has confirmed the leader.
+/// A read waiting for a majority to confirm the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct WaitingRead {
-    /// The first round that began after it arrived.
+    /// The first round started after the read arrived.
     round: u64,
     what: Waiting,
 }
@@ -50,17 +50,17 @@ enum Waiting {
         id: RequestId,
         op: Op,
     },
-    /// A transaction, which reads before it is proposed. Who waits for it is known as of any change.
+    /// The read phase of a transaction. Its client is tracked in `waiting`, as for any write.
     Begin(Request),
 }
 
 impl Desk {
-    /// Who waits for a change that has now been applied.
+    /// Removes and returns the attempt waiting for an applied write.
     pub(super) fn take(&mut self, name: Name) -> Option<RequestId> {
         self.waiting.remove(&name)
     }
 
-    /// The changes that have waited longest, as many as one message holds, proposed at a time.
+    /// Takes the oldest pending writes that fit in one message, and timestamps them with `at`.
     pub(super) fn next_batch(&mut self, at: Duration) -> Vec<Command> {
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -116,7 +116,7 @@ impl Paxos {
         }
         let name = (request.client, request.sequence);
         if let Some(waiting) = self.desk.waiting.get_mut(&name) {
-            // A repetition of what is under way: the newest attempt gets the answer.
+            // A retry of a request in flight. The latest attempt receives the result.
             let earlier = std::mem::replace(waiting, id);
             return self.refuse(earlier, Refusal::Unknown, effects);
         }
@@ -140,8 +140,8 @@ impl Paxos {
         self.desk.reads.push_back(WaitingRead { round, what });
     }
 
-    /// How an operation is kept apart from others. What doesn't both read and change is carried out at its
-    /// place in the log, which isolates it from everything.
+    /// The isolation level of `op`. An operation that does not both read and write executes at its log position, and so
+    /// is serializable.
     fn isolation_of(&self, op: &Op) -> Isolation {
         let Op::Txn { steps } = op else { return Isolation::Serializable };
         match self.config.isolation {
@@ -151,7 +151,7 @@ impl Paxos {
         }
     }
 
-    /// Begins a transaction: it reads what is applied here, and is proposed with that.
+    /// Runs a transaction's read phase on the applied state, and queues the transaction for proposal.
     fn begin(&mut self, request: Request) {
         let Op::Txn { steps } = &request.op else { return };
         let isolation = self.isolation_of(&request.op);
@@ -164,7 +164,7 @@ impl Paxos {
         self.desk.pending.push_back(Pending { request, begun: Some(begun) });
     }
 
-    /// Answers the reads whose round a majority has answered, and begins such transactions.
+    /// Serves the reads and begins the transactions whose rounds are confirmed.
     pub(super) fn answer_reads(&mut self, confirmed: u64, effects: &mut Effects<Self>) {
         while self.desk.reads.front().is_some_and(|read| read.round <= confirmed)
             && let Some(read) = self.desk.reads.pop_front()
@@ -179,7 +179,7 @@ impl Paxos {
         }
     }
 
-    /// Answers everybody: this node doesn't lead any more. What was proposed may yet be chosen.
+    /// Responds to all waiting clients after losing leadership. Proposed writes may still be chosen.
     pub(super) fn dismiss(&mut self, leader: Option<duress_target_api::NodeId>, effects: &mut Effects<Self>) {
         let desk = std::mem::take(&mut self.desk);
         let mut waiting = desk.waiting;
@@ -198,8 +198,7 @@ impl Paxos {
         }
     }
 
-    /// After phase 1 of a node that led before: answers those whose requests are not among the
-    /// commands proposed again.
+    /// After a former leader repeats phase 1, responds `Unknown` to requests that were not re-proposed.
     pub(super) fn dismiss_lost(&mut self, commands: &[Command], effects: &mut Effects<Self>) {
         let mut waiting = std::mem::take(&mut self.desk.waiting);
         let again = commands.iter().filter_map(Command::request);

@@ -1,4 +1,4 @@
-//! Sending the state to a follower that the log no longer reaches, piece by piece.
+//! Chunked snapshot transfer to followers that need compacted entries.
 
 use std::sync::Arc;
 
@@ -9,17 +9,17 @@ use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
 
-/// No snapshot may be longer than this.
+/// The maximum snapshot size.
 const MAX_SNAPSHOT: u64 = 1 << 32;
 
-/// The state as a leader sends it: fixed at one index until every follower has it.
+/// The snapshot that the leader is sending. Its index stays fixed until every follower has it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Outgoing {
     index: u64,
     bytes: Arc<Vec<u8>>,
 }
 
-/// What has arrived of a snapshot.
+/// A partially received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Incoming {
     index: u64,
@@ -113,7 +113,7 @@ impl Paxos {
         }
     }
 
-    /// Takes over a state that is further on than the own one.
+    /// Installs a snapshot that is ahead of the local state.
     fn install(&mut self, store: Store, effects: &mut Effects<Self>) {
         self.store = store;
         let index = self.commit();

@@ -1,4 +1,4 @@
-//! A backup: takes in the primary's log or its snapshot.
+//! The backup role: receives log entries and snapshots from the primary.
 
 use duress_target_api::{Effect, Effects, NodeId, Observation, Reading, Role};
 
@@ -9,10 +9,10 @@ use crate::bugs::Bug;
 use crate::observations;
 use crate::store::{Store, is_checkpoint};
 
-/// No snapshot longer than this is taken in.
+/// The maximum size of a received snapshot.
 const MAX_SNAPSHOT: u64 = 1 << 30;
 
-/// A snapshot that is arriving.
+/// A partially received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Incoming {
     position: Position,
@@ -21,7 +21,7 @@ pub(super) struct Incoming {
 }
 
 impl PrimaryBackup {
-    /// Whether `from` leads in a view that is not over; if so, this node is its backup.
+    /// Becomes a backup of `from` and returns true, if `from` is the primary of the current view or a newer one.
     pub(super) fn follow(&mut self, from: NodeId, view: u64, now: Reading, effects: &mut Effects<Self>) -> bool {
         if from != self.config.primary(view) || from == self.me {
             return false;
@@ -42,7 +42,7 @@ impl PrimaryBackup {
         true
     }
 
-    /// Joins the primary's entries to the log, and answers.
+    /// Appends the primary's entries to the log, and acknowledges or rejects them.
     pub(super) fn append(
         &mut self,
         from: NodeId,
@@ -56,7 +56,7 @@ impl PrimaryBackup {
         if end > self.verified {
             let base = self.log.base();
             if end < base.index {
-                // What the log begins with can't be compared with this message.
+                // The message ends before the start of the log, so the two cannot be compared.
                 return self.reject(from, base.index, last < base.index, effects);
             }
             if previous.index < base.index {
@@ -69,8 +69,8 @@ impl PrimaryBackup {
             match self.log.view_at(previous.index) {
                 None => return self.reject(from, self.log.last(), false, effects),
                 Some(view) if view != previous.view => {
-                    // What has been applied is committed and on every log that may lead; when it
-                    // isn't, the failover was an unsafe one.
+                    // Applied entries are committed and present on every eligible primary. A conflict among them means
+                    // that a failover was unsafe.
                     return self.reject(from, applied, previous.index <= applied, effects);
                 }
                 Some(_) => {}
@@ -90,7 +90,7 @@ impl PrimaryBackup {
         }
         let (view, life) = (self.view, self.life);
         let ack = |matched| Effect::Send { to: from, message: Message::Ack { view, life, matched, probe } };
-        // The echo of a probe doesn't wait for the disk, but for a life that was written down.
+        // A probe is echoed without waiting for the entries to sync, provided that the incarnation number is durable.
         if probe > 0 && self.journal.durable_position() > 0 && self.log.durable() < self.log.last() {
             effects.push(ack(0));
         }
@@ -108,7 +108,7 @@ impl PrimaryBackup {
         effects.send(to, Message::Reject { view: self.view, life: self.life, last, reset });
     }
 
-    /// Takes in a part of the primary's applied state.
+    /// Handles a snapshot chunk from the primary.
     pub(super) fn snapshot(
         &mut self,
         from: NodeId,
@@ -124,7 +124,7 @@ impl PrimaryBackup {
             return self.journal.when_durable(Effect::Send { to: from, message }, effects);
         }
         if position.index <= self.log.applied() && !self.reset {
-            // Older than what is here, which may well join the primary's log.
+            // The snapshot is older than the local state, which may still match the primary's log.
             return self.reject(from, self.log.applied(), false, effects);
         }
         if self.incoming.as_ref().is_none_or(|i| i.position != position || i.total != total) {
@@ -146,12 +146,12 @@ impl PrimaryBackup {
         self.journal.when_durable(Effect::Send { to: from, message }, effects);
     }
 
-    /// Takes over the primary's state, and what stands behind it in this log if they join. One
-    /// rewrite holds both, so a crash leaves the log as it was or as it is now.
+    /// Installs the primary's snapshot, keeping later entries if the log matches it. A single rewrite stores both, so
+    /// the change is atomic across crashes.
     fn install(&mut self, store: Store, view: u64, effects: &mut Effects<Self>) {
         let (index, digest) = (store.index(), store.digest());
         if self.reset || self.bug(Bug::SnapshotReplacesWholeLog) {
-            // This log parts from the primary's in what has been applied, which is to be forgotten.
+            // The applied entries diverge from the primary's log and must be discarded.
             self.log = Log::from_snapshot(store, view);
         } else {
             self.log.install(store, view);

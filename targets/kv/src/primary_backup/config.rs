@@ -8,33 +8,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
 
-/// When a write is answered.
+/// The condition for acknowledging a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Replication {
-    /// Eagerly replicated: once every backup in the primary's active set has it on disk (with
-    /// [`Failover::Vote`]: once a majority of all nodes has).
+    /// The write is durable on every backup in the active set or, with [`Failover::Vote`], on a majority of all nodes.
     #[default]
     Sync,
-    /// Once the primary has it on disk; the backups follow. Any failover may lose it.
+    /// The write is durable on the primary. Any failover may lose unreplicated writes.
     Async,
 }
 
-/// How a backup takes over.
+/// The failover strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Failover {
-    /// Never: the service waits for the first node. Backups that can't be reached are left out.
+    /// No failover: only the first node is ever primary. Unreachable backups are dropped.
     None,
-    /// The naive way: a backup that hears nothing promotes itself, and a primary that hears
-    /// nothing goes on without its backups. Two nodes serve whenever the link between them fails.
+    /// On a timeout, a backup promotes itself and a primary drops its backups. A partition causes split brain.
     Timeout,
-    /// A backup takes over only after the primary has been shut off through the controller, and
-    /// a primary goes on without a backup only after that was shut off. Either side wins, never
-    /// both.
+    /// A backup takes over only after fencing the primary through the controller, and a primary drops a backup only
+    /// after fencing it. At most one side wins.
     Fenced,
-    /// A backup takes over, and a primary goes on without a backup, only with the consent of a
-    /// witness that keeps no data. Whoever asks it first wins, and the other obeys.
+    /// Taking over and dropping a backup both require approval from a witness that stores no data. The first request
+    /// wins.
     Oracle,
     /// A majority of all nodes agrees on every view change and on every write. A primary that
     /// reaches no majority stops answering.
@@ -42,14 +39,14 @@ pub enum Failover {
     Vote,
 }
 
-/// Who answers reads.
+/// The nodes that serve reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
     /// The primary.
     #[default]
     Primary,
-    /// Any node, from what it has applied: stale on purpose.
+    /// Any node, from its applied state. Intentionally allows stale reads.
     Any,
 }
 
@@ -57,25 +54,24 @@ pub enum Reads {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// Members of the cluster.
+    /// The number of nodes.
     pub nodes: u16,
-    /// When a write is answered.
+    /// The condition for acknowledging a write.
     pub replication: Replication,
-    /// How a backup takes over.
+    /// The failover strategy.
     pub failover: Failover,
-    /// Who answers reads.
+    /// The nodes that serve reads.
     pub reads: Reads,
-    /// A primary with nothing to say says so this often; everything that waits for a time is
-    /// looked at this often.
+    /// The interval between heartbeats and timeout checks.
     pub heartbeat: Duration,
-    /// After this long without a word from the other side a primary or backup acts.
+    /// The silence after which a primary or backup considers its peer failed.
     pub failover_timeout: Duration,
-    /// After how many entries the log on disk is replaced by a snapshot.
+    /// The number of entries between snapshots.
     pub snapshot_every: u64,
-    /// Spreads the moments at which nodes try to take over.
+    /// Seeds the jitter of failover attempts.
     #[serde(with = "crate::config::seed")]
     pub seed: Seed,
-    /// A planted bug. None in earnest.
+    /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
@@ -88,8 +84,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The safest settings for a number of nodes: eager replication, failover by vote, reads from
-    /// the primary.
+    /// The safest settings: synchronous replication, failover by vote and reads from the primary.
     pub fn new(nodes: u16, seed: Seed) -> Self {
         Config {
             nodes,
@@ -117,15 +112,15 @@ impl Config {
         usize::from(self.nodes) / 2 + 1
     }
 
-    /// The first view after `view` that `node` leads; `None` once views have run out.
+    /// The first view after `view` that `node` leads, or `None` on overflow.
     pub(super) fn next_view(&self, view: u64, node: NodeId) -> Option<u64> {
         let nodes = u64::from(self.nodes.max(1));
         let ahead = (u64::from(node.0) + nodes - view % nodes) % nodes;
         view.checked_add(if ahead == 0 { nodes } else { ahead })
     }
 
-    /// How long a node without a primary waits before it acts, counted anew at every sign of life.
-    /// Spread, so that normally one node acts and the others follow it.
+    /// The delay from the primary's last message to a failover attempt. Staggered across nodes so that normally only
+    /// one attempts it.
     pub(super) fn patience(&self, me: NodeId, view: u64, attempt: u64) -> Duration {
         let timeout = self.failover_timeout;
         let nodes = u64::from(self.nodes.max(1));
@@ -134,8 +129,7 @@ impl Config {
         let spread = timeout * (order.min(16) as u32) / 2;
         match self.failover {
             Failover::None | Failover::Timeout => timeout + spread,
-            // The primary acts after one timeout: a backup that is merely cut off is shut off
-            // before it shuts off its primary.
+            // The primary acts after one timeout, so it fences a partitioned backup before the backup fences it.
             Failover::Fenced | Failover::Oracle if attempt == 0 => timeout * 3 / 2 + spread,
             Failover::Fenced | Failover::Oracle | Failover::Vote => {
                 let key = [u64::from(me.0), view, attempt];

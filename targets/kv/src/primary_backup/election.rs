@@ -1,4 +1,4 @@
-//! Who leads next: what a node does that hears no primary, and what it promises to others.
+//! Failover and view changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,21 +9,21 @@ use super::message::{Message, Position};
 use super::{Awaited, Failover, PrimaryBackup};
 use crate::bugs::Bug;
 
-/// An attempt to lead. First the node asks whether it would be let, and disturbs nobody if not;
-/// then it enters the view and asks for firm promises.
+/// An attempt to become primary. The node first runs a non-disruptive pre-vote, then enters the view and requests
+/// binding (`firm`) promises.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Candidacy {
     view: u64,
     firm: bool,
     promises: BTreeMap<NodeId, Promised>,
-    /// Shut off since the attempt began.
+    /// The nodes fenced since the attempt began.
     fenced: BTreeSet<NodeId>,
-    /// Every other node has promised or been shut off, and those shut off are shut off again: see
+    /// Whether the second fencing round has started, after every peer promised or was fenced. See
     /// [`PrimaryBackup::judge`].
     sealed: bool,
 }
 
-/// What another node answered.
+/// A peer's response to a view change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Promised {
     pub(super) granted: bool,
@@ -32,12 +32,12 @@ pub(super) struct Promised {
 }
 
 impl PrimaryBackup {
-    /// Waits in patience for a primary.
+    /// Restarts the failover timeout.
     pub(super) fn wait(&mut self, now: Reading) {
         self.deadline = now.monotonic + self.config.patience(self.me, self.view, self.attempts);
     }
 
-    /// The waiting was in vain.
+    /// Handles an expired failover timeout.
     pub(super) fn act(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let returned = self.role == Role::Recovering;
         let previous = self.candidacy.take();
@@ -45,7 +45,7 @@ impl PrimaryBackup {
         match self.config.failover {
             Failover::None if self.me == NodeId(0) => self.promote(now, effects),
             Failover::None => {}
-            // A node that has restarted lets another go first that is known to have more.
+            // A restarted node first defers to a peer with a more up-to-date log.
             Failover::Timeout if returned && self.outdone && self.attempts == 0 => self.canvass(now, effects),
             Failover::Timeout => self.promote(now, effects),
             Failover::Vote => self.canvass(now, effects),
@@ -61,8 +61,8 @@ impl PrimaryBackup {
         self.wait(now);
     }
 
-    /// Asks for those to be shut off who stand in the way: first the primary that fell silent,
-    /// then whoever did not answer the attempt before.
+    /// Fences the nodes that block failover: the unresponsive primary on the first attempt, then any node that did not
+    /// respond to the previous attempt.
     fn fence_silent(&mut self, previous: Option<&Candidacy>, effects: &mut Effects<Self>) {
         let primary = self.config.primary(self.view);
         for node in self.others() {
@@ -76,7 +76,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Enters the next view of one's own and leads in it, without asking anybody.
+    /// Becomes primary of this node's next view without a vote.
     pub(super) fn promote(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let old = self.config.primary(self.view);
         if let Some(view) = self.config.next_view(self.view, self.me) {
@@ -85,7 +85,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Asks all others whether they would let this node lead.
+    /// Asks all peers whether they would accept this node as primary.
     pub(super) fn canvass(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let Some(view) = self.config.next_view(self.view, self.me) else { return };
         let candidacy =
@@ -102,15 +102,14 @@ impl PrimaryBackup {
         self.judge(now, effects);
     }
 
-    /// What was waited for may have become durable.
+    /// Runs the deferred action if its log write is now durable.
     pub(super) fn awaited(&mut self, now: Reading, effects: &mut Effects<Self>) {
         match self.awaiting {
-            Some((position, awaited)) if position <= self.journal.durable_position() => {
+            Some((position, action)) if position <= self.journal.durable_position() => {
                 self.awaiting = None;
-                match awaited {
+                match action {
                     Awaited::Lead(old) => {
-                        // The naive failover takes the old primary for dead; a backup that is as
-                        // well is found out in time.
+                        // Timeout failover assumes that the old primary is dead. Dead backups time out later.
                         let mut active = self.others();
                         match self.config.failover {
                             Failover::Timeout => active.retain(|node| Some(*node) != old),
@@ -132,7 +131,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Another node would lead.
+    /// Handles a peer's `ViewChange`.
     pub(super) fn view_change(
         &mut self,
         from: NodeId,
@@ -158,7 +157,7 @@ impl PrimaryBackup {
                 Failover::Fenced => true,
                 Failover::None | Failover::Timeout | Failover::Oracle => false,
             };
-        // Who has more, or has everything, should be the one to lead.
+        // Prefer a node that is in sync or has a more up-to-date log.
         let better = match self.config.failover {
             Failover::Vote => mine > position,
             Failover::Fenced => mine > position || self.in_sync,
@@ -179,7 +178,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Another node has answered.
+    /// Handles a peer's `Promise`.
     pub(super) fn promised(
         &mut self,
         from: NodeId,
@@ -198,7 +197,7 @@ impl PrimaryBackup {
         self.judge(now, effects);
     }
 
-    /// The controller has shut a node off.
+    /// Handles the controller's confirmation that `node` is fenced.
     pub(super) fn fenced(&mut self, node: NodeId, now: Reading, effects: &mut Effects<Self>) {
         if self.leading.is_some() {
             return self.without(node, now, effects);
@@ -209,7 +208,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Goes a step further once enough others agree.
+    /// Advances the candidacy to its next stage once enough peers agree.
     fn judge(&mut self, now: Reading, effects: &mut Effects<Self>) {
         if self.awaiting.is_some() {
             return;
@@ -224,7 +223,7 @@ impl PrimaryBackup {
             Failover::Fenced if self.in_sync => {
                 others.iter().all(|node| granted(node).is_some() || candidacy.fenced.contains(node))
             }
-            // No log may be missing, and none may have more than this node's.
+            // Every peer must agree, and none may have a more up-to-date log.
             Failover::Fenced => others.iter().all(|node| granted(node).is_some_and(|p| p.position <= mine)),
         };
         if !enough {
@@ -244,9 +243,8 @@ impl PrimaryBackup {
             self.awaiting = Some((self.journal.written(), Awaited::Campaign));
             return;
         }
-        // A node that was shut off may have been started again and admitted by a primary that
-        // was itself still to be stopped. Now that nobody leads any more, nobody is admitted any
-        // more, and shutting off once more whoever has not promised settles it.
+        // A fenced node may have restarted and been readmitted by the old primary before that was stopped. No primary
+        // remains to readmit nodes, so fencing every node that has not promised once more closes the race.
         let seals = self.config.bug != Some(Bug::SealingRoundLeftOut);
         if self.config.failover == Failover::Fenced && !candidacy.sealed && others.len() > 1 && seals {
             candidacy.sealed = true;
@@ -257,13 +255,13 @@ impl PrimaryBackup {
                 return;
             }
         }
-        // In sync, and having promised, they rely on no write being acknowledged without them.
+        // In-sync nodes that promised assume that no write is acknowledged without them.
         let active: Vec<NodeId> =
             candidacy.promises.iter().filter(|(_, p)| p.granted && p.in_sync).map(|(node, _)| *node).collect();
         self.lead(&active, now, effects);
     }
 
-    /// There is a newer view.
+    /// Handles the discovery of a newer view.
     pub(super) fn outrun(&mut self, view: u64, now: Reading, effects: &mut Effects<Self>) {
         if view <= self.view {
             return;
@@ -273,7 +271,7 @@ impl PrimaryBackup {
         if self.config.failover == Failover::None && self.me == NodeId(0) {
             return self.promote(now, effects);
         }
-        // Whoever led is the most likely to be let lead again.
+        // The previous primary is the most likely to win the next election.
         if led && matches!(self.config.failover, Failover::Vote | Failover::Fenced) {
             self.deadline = now.monotonic + self.pause();
         }

@@ -1,5 +1,4 @@
-//! A node's log and the state that its committed part makes. It knows nothing of views' meaning
-//! or of other nodes.
+//! A node's log and applied state, independent of the view-change protocol.
 
 use std::collections::VecDeque;
 
@@ -7,28 +6,28 @@ use super::message::{Entry, Position, Record};
 use crate::bugs::Bug;
 use crate::store::{Outcome, Store};
 
-/// No message carries more bytes of entries than this, one entry apart …
+/// The maximum size of the entries in a message. The last entry may exceed it.
 const BATCH_BYTES: usize = 256 << 10;
-/// … or more entries.
+/// The maximum number of entries in a message.
 const BATCH_ENTRIES: usize = 1024;
-/// The length of the pieces that a snapshot is written down and sent in.
+/// The size of snapshot chunks on disk and in messages.
 pub(super) const PART_BYTES: usize = 512 << 10;
 
 /// Entries `base + 1 ..= last`, of which those up to the store's index have been applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Log {
     store: Store,
-    /// The entry before the first one kept. Never behind the store's index.
+    /// The entry preceding the first retained one. Invariant: `base.index <= store.index()`.
     base: Position,
     entries: VecDeque<Entry>,
     /// Everything up to this index is durable.
     durable: u64,
-    /// Journal positions, and the index up to which the log is durable once they are.
+    /// Unsynced writes, as (journal position, last log index covered).
     written: VecDeque<(u64, u64)>,
 }
 
 impl Log {
-    /// Takes in the records of earlier lives.
+    /// Rebuilds the log from recovered records.
     pub(super) fn recover(records: &[Record]) -> Log {
         let mut log = Log::default();
         let mut parts = Vec::new();
@@ -40,7 +39,7 @@ impl Log {
                         log = Log::from_snapshot(store, *view);
                     }
                 }
-                // Entries that would leave a gap can't have been written by us.
+                // This node never writes entries that leave a gap.
                 Record::Entries { first, entries } if *first > log.base.index && *first <= log.last() + 1 => {
                     log.truncate(*first);
                     log.entries.extend(entries.iter().cloned());
@@ -52,19 +51,18 @@ impl Log {
         log
     }
 
-    /// A log that begins behind a snapshot.
+    /// Creates an empty log that starts after a snapshot.
     pub(super) fn from_snapshot(store: Store, view: u64) -> Log {
         let base = Position { view, index: store.index() };
         Log { store, base, ..Log::default() }
     }
 
-    /// Puts a snapshot in the place of everything up to its last entry, made in `view`.
+    /// Replaces the log up to the snapshot's last entry, which was created in `view`.
     ///
-    /// If the log has that entry, what stands behind it stays: it may have been acknowledged in
-    /// an earlier view or life, and be committed because of that, so a majority must not come to
-    /// be without it (as in InstallSnapshot of Ongaro and Ousterhout's Raft, 2014, figure 13). If
-    /// the log hasn't, the primary's has nothing of what stands there, and has all that was ever
-    /// committed: it goes.
+    /// If the log contains that entry, later entries are retained. They may have been acknowledged in an earlier view
+    /// or incarnation and so be committed, and must remain on a majority (as in InstallSnapshot of Ongaro and
+    /// Ousterhout's Raft, 2014, figure 13). Otherwise they are discarded: they are absent from the primary's log, which
+    /// contains every committed entry.
     pub(super) fn install(&mut self, store: Store, view: u64) {
         let index = store.index();
         if index < self.applied() || self.view_at(index) != Some(view) {
@@ -95,7 +93,7 @@ impl Log {
         self.durable
     }
 
-    /// The index before the first entry kept.
+    /// The position preceding the first retained entry.
     pub(super) fn base(&self) -> Position {
         self.base
     }
@@ -114,14 +112,14 @@ impl Log {
         self.entries.get(usize::try_from(offset).ok()?).map(|entry| entry.view)
     }
 
-    /// Adds entries behind the last one, which the journal's write at `position` will hold.
+    /// Appends entries that the journal write at `position` will persist.
     pub(super) fn extend(&mut self, entries: &[Entry], position: u64) {
         self.entries.extend(entries.iter().cloned());
         self.written.push_back((position, self.last()));
     }
 
-    /// Drops every entry from `first` on. Applied entries stay: see
-    /// [`from_snapshot`](Self::from_snapshot) for forgetting them.
+    /// Drops the unapplied entries starting at `first`. Use [`from_snapshot`](Self::from_snapshot) to discard applied
+    /// entries.
     pub(super) fn truncate(&mut self, first: u64) {
         let first = first.max(self.applied() + 1);
         let kept = first.saturating_sub(self.base.index + 1);
@@ -140,12 +138,12 @@ impl Log {
         }
     }
 
-    /// The whole log, written down, will be durable with the journal's write at `position`.
+    /// Records that the journal write at `position` persists the whole log.
     pub(super) fn rewritten(&mut self, position: u64) {
         self.written.push_back((position, self.last()));
     }
 
-    /// Entries from `first` on, as many as go into one message.
+    /// The entries starting at `first` that fit in one message.
     pub(super) fn batch(&self, first: u64) -> Vec<Entry> {
         let skip = usize::try_from(first.saturating_sub(self.base.index + 1)).unwrap_or(usize::MAX);
         let mut bytes = 0;
@@ -157,7 +155,7 @@ impl Log {
         self.entries.iter().skip(skip).take(BATCH_ENTRIES).take_while(fits).cloned().collect()
     }
 
-    /// Applies the next entry; its index and outcome. `None` at the end of the log.
+    /// Applies the next entry and returns its index and outcome, or `None` at the end of the log.
     pub(super) fn apply_next(&mut self, bug: Option<Bug>) -> Option<(u64, Outcome)> {
         let index = self.applied() + 1;
         let offset = usize::try_from(index - self.base.index - 1).ok()?;
@@ -165,7 +163,7 @@ impl Log {
         Some((index, outcome))
     }
 
-    /// Forgets applied entries, except the last `keep`, which spare slow backups a snapshot.
+    /// Discards applied entries except the last `keep`, which let slow backups catch up without a snapshot.
     pub(super) fn forget(&mut self, keep: u64) {
         let until = self.applied().saturating_sub(keep);
         if let Some(view) = self.view_at(until).filter(|_| until > self.base.index) {
@@ -174,7 +172,7 @@ impl Log {
         }
     }
 
-    /// The log as records: a snapshot of what is applied, and the entries behind it.
+    /// Serializes the log as a snapshot followed by the unapplied entries.
     pub(super) fn records(&self, bug: Option<Bug>) -> Vec<Record> {
         let parts = self.store.to_bytes_with(bug);
         let mut records: Vec<Record> =

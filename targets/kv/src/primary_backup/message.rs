@@ -1,4 +1,4 @@
-//! What the nodes say to each other, and what they write down.
+//! Primary-backup messages and log records.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,13 @@ use crate::store::Command;
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// The view whose primary made it. A view and an index name an entry: no two differ.
+    /// The view in which the entry was created. A view and an index uniquely identify an entry.
     pub view: u64,
-    /// What it does.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// How far a log goes. Greater is more up to date.
+/// The end of a log. Greater is more up to date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
     /// The view of the last entry.
@@ -25,14 +25,14 @@ pub struct Position {
     pub index: u64,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// The primary's log from behind a position on; without entries a heartbeat.
+    /// Replicates the entries after `previous`. A heartbeat if there are none.
     Append {
         /// The primary's view.
         view: u64,
-        /// The receiver's life as the primary knows it: what `active` is about.
+        /// The receiver's incarnation to which `active` applies.
         life: u64,
         /// The receiver is in the active set: no write is answered without it.
         active: bool,
@@ -44,95 +44,94 @@ pub enum Message {
         last: u64,
         /// The primary has committed up to here.
         commit: u64,
-        /// To be echoed: tells the primary that it still led when this was answered.
+        /// Echoed by the backup to confirm that the sender is still primary.
         probe: u64,
     },
     /// The backup has everything up to `matched` on disk.
     Ack {
-        /// Of the append.
+        /// The view of the `Append`.
         view: u64,
-        /// The backup's life.
+        /// The backup's incarnation.
         life: u64,
-        /// The greatest index known to equal the primary's log and to be durable; zero says
-        /// nothing.
+        /// The greatest durable index known to match the primary's log. Zero carries no information.
         matched: u64,
-        /// Echoed.
+        /// The probe number of the `Append`.
         probe: u64,
     },
-    /// The entries sent don't join the backup's log.
+    /// The entries do not match the backup's log.
     Reject {
-        /// Of the append.
+        /// The view of the `Append`.
         view: u64,
-        /// The backup's life.
+        /// The backup's incarnation.
         life: u64,
-        /// Try from behind this index.
+        /// The primary should resend the entries after this index.
         last: u64,
-        /// The backup has applied what the primary doesn't have: it needs a snapshot, to forget.
+        /// The backup has applied entries that the primary does not have, and must be reset with a snapshot.
         reset: bool,
     },
-    /// A piece of the primary's applied state.
+    /// A chunk of the primary's snapshot.
     Snapshot {
         /// The primary's view.
         view: u64,
         /// The last entry that the state contains.
         position: Position,
-        /// The whole snapshot's bytes.
+        /// The snapshot's size in bytes.
         total: u64,
-        /// Where this piece goes.
+        /// The chunk's byte offset.
         offset: u64,
-        /// The piece.
+        /// The chunk.
         bytes: Vec<u8>,
     },
-    /// The backup has this much of a snapshot.
+    /// Acknowledges snapshot chunks.
     SnapshotAck {
-        /// Of the snapshot.
+        /// The view of the `Snapshot` message.
         view: u64,
-        /// The backup's life.
+        /// The backup's incarnation.
         life: u64,
         /// The snapshot's last index.
         index: u64,
-        /// How many bytes it has.
+        /// The number of bytes received.
         received: u64,
     },
-    /// Your view is over.
+    /// The receiver's view is stale.
     Newer {
         /// The sender's view.
         view: u64,
     },
-    /// A node that has no primary would lead.
+    /// A candidate requests votes.
     ViewChange {
-        /// The view that it would lead in.
+        /// The proposed view.
         view: u64,
-        /// Whether it means it; otherwise it asks whether it would be let.
+        /// True for a binding vote, false for a pre-vote.
         firm: bool,
-        /// How far its log goes.
+        /// The end of the candidate's log.
         position: Position,
     },
     /// The answer to `ViewChange`.
     Promise {
-        /// Of the question.
+        /// Copied from the request.
         view: u64,
-        /// Of the question. A firm promise is durable: the sender takes no part in earlier views.
+        /// Copied from the request. A firm promise is durable: the sender no longer participates in earlier views.
         firm: bool,
         /// Whether the sender agrees.
         granted: bool,
         /// The sender's log has every acknowledged write.
         in_sync: bool,
-        /// How far the sender's log goes.
+        /// The end of the sender's log.
         position: Position,
     },
-    /// To the oracle: let this hold, if the one before it does.
+    /// Proposes a ruling to the oracle, conditional on its predecessor being current.
     Rule(Ruling),
-    /// From the oracle: this holds.
+    /// The oracle's current ruling.
     Ruling(Ruling),
 }
 
-/// What a node writes down.
+/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// The node began another life.
+    /// The node started a new incarnation.
     Life {
-        /// Its number.
+        /// The incarnation number.
         life: u64,
     },
     /// The node takes part in no view before this one.
@@ -140,40 +139,40 @@ pub enum Record {
         /// The view.
         view: u64,
     },
-    /// Entries from index `first` on. They replace any entries at and behind that index.
+    /// Entries starting at `first`. They replace any entries at or after that index.
     Entries {
         /// The first one's index.
         first: u64,
         /// The entries, in order.
         entries: Vec<Entry>,
     },
-    /// The next piece of a snapshot.
+    /// The next chunk of a snapshot.
     Part {
-        /// The piece.
+        /// The chunk.
         bytes: Vec<u8>,
     },
-    /// The pieces before this record are a snapshot, which replaces the log up to it.
+    /// Completes the snapshot in the preceding chunks, which replaces the earlier log.
     Snapshot {
         /// The view of the last entry that it contains.
         view: u64,
     },
-    /// What the oracle says: all that it has.
+    /// The current ruling, which is the oracle's entire state.
     Ruling(Ruling),
 }
 
-/// Who leads, and who belongs.
+/// A cluster configuration decided by the oracle: the primary and the members.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ruling {
-    /// How many there were before.
+    /// The number of earlier rulings.
     pub number: u64,
     /// The view, which names the primary.
     pub view: u64,
-    /// Those who have every acknowledged write. One of them may take over.
+    /// The nodes that have every acknowledged write, and so may take over.
     pub members: BTreeSet<NodeId>,
 }
 
 impl Ruling {
-    /// The one that every cluster begins with: the first node leads, and all others are there.
+    /// The initial ruling: the first node is primary and all nodes are members.
     pub(super) fn first(nodes: u16) -> Ruling {
         Ruling { number: 0, view: 0, members: (0..nodes).map(NodeId).collect() }
     }

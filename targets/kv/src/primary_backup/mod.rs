@@ -1,25 +1,22 @@
-//! Primary and backups: one node orders all requests in a log and sends it to the others.
+//! Primary-backup replication: one node orders all requests in a log and sends it to the others.
 //!
-//! Time is divided into numbered *views*; view `v` belongs to node `v mod nodes`, so no two nodes
-//! ever lead in the same view, whatever else goes wrong, and no node leads in a view twice. Every
-//! view's first entry is a [`Noop`](crate::store::Command::Noop), so logs of different views
-//! differ where they part. The ways of taking over are those of the textbooks, from naive to
-//! safe: see [`Failover`], and for the safe ones
+//! Time is divided into numbered *views*. View `v` belongs to node `v mod nodes`, so two nodes never lead in the same
+//! view under any fault, and no node leads in a view twice. Every view starts with a
+//! [`Noop`](crate::store::Command::Noop), so logs of different views differ at the point of divergence. [`Failover`]
+//! lists the textbook strategies from naive to safe. The safe ones are:
 //!
-//! - `vote`: Oki and Liskov, "Viewstamped Replication" (PODC 1988); with the choice of the new
-//!   primary by comparing logs, the question before the vote, and the confirmation of reads as
-//!   in Ongaro, "Consensus: Bridging Theory and Practice" (2014), sections 3.6, 9.6 and 6.4;
-//! - `fenced`: a primary waits for every backup that has not been shut off since it was admitted
-//!   to the active set, so a backup that has been in the set for all of its present life has
-//!   every acknowledged write. Such a node is *in sync*, and may lead once each other node has
-//!   promised to follow it or was shut off. A node that has restarted is not in sync: it may have
-//!   been shut off and missed something. If none is in sync, all nodes must come together, and
-//!   the one with the most up-to-date log leads;
-//! - `oracle`: Lamport, Malkhi and Zhou, "Vertical Paxos and Primary-Backup Replication" (2009): a
-//!   witness without data says who leads and who belongs ([`Ruling`]), and all obey.
+//! - `vote`: Oki and Liskov, "Viewstamped Replication" (PODC 1988), with log comparison, pre-vote and read index as in
+//!   Ongaro, "Consensus: Bridging Theory and Practice" (2014), sections 3.6, 9.6 and 6.4.
+//! - `fenced`: a primary waits for every backup that has not been fenced since joining the active set, so a backup that
+//!   has stayed in the set in its current incarnation has every acknowledged write. Such a node is *in sync*, and may
+//!   lead once every other node has promised to follow it or has been fenced. A restarted node is not in sync, because
+//!   it may have missed writes while fenced. If no node is in sync, all nodes must take part, and the one with the most
+//!   up-to-date log leads.
+//! - `oracle`: Lamport, Malkhi and Zhou, "Vertical Paxos and Primary-Backup Replication" (2009). A witness without data
+//!   decides the primary and the membership ([`Ruling`]).
 //!
-//! All rest on the network not making up messages; `fenced` also on the controller answering a
-//! fence before it lets the node start again. None relies on clocks.
+//! All three assume that the network does not forge messages. `fenced` also assumes that the controller confirms a
+//! fence before restarting the node. None depends on clocks.
 
 mod backup;
 mod config;
@@ -50,7 +47,7 @@ use election::Candidacy;
 use log::Log;
 use primary::Leading;
 
-/// The one timer: heartbeats, and everything that waits for a time.
+/// The only timer, which drives heartbeats and timeout checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -63,51 +60,50 @@ pub struct PrimaryBackup {
     log: Log,
     /// Entries in the log on disk since its last rewrite.
     logged: u64,
-    /// Counts this node's lives.
+    /// Incremented at every start.
     life: u64,
     /// The node takes part in no view before this one.
     view: u64,
     role: Role,
     /// The primary of `view`, once it has been heard.
     leader: Option<NodeId>,
-    /// When the primary was last heard.
+    /// The time of the last message from the primary.
     heard: Duration,
-    /// The log has every acknowledged write, and will as long as this life lasts
-    /// ([`Failover::Fenced`]).
+    /// The log has every acknowledged write, and will for the rest of this incarnation ([`Failover::Fenced`]).
     in_sync: bool,
-    /// What a primary keeps of its backups and clients.
+    /// Present while this node is primary.
     leading: Option<Leading>,
     /// The log equals the primary's up to this index.
     verified: u64,
     /// The applied state is to be replaced by the primary's, even by an older one.
     reset: bool,
-    /// A snapshot that is arriving.
+    /// A partially received snapshot.
     incoming: Option<Incoming>,
-    /// Without a word from a primary until then, the node acts.
+    /// The time at which failover starts unless a primary is heard from.
     deadline: Duration,
-    /// How often it has acted since it last heard a primary.
+    /// The number of failover attempts since the last message from a primary.
     attempts: u64,
     candidacy: Option<Candidacy>,
-    /// Some other node's log goes further ([`Failover::Timeout`], after a restart).
+    /// A peer has a more up-to-date log ([`Failover::Timeout`], after a restart).
     outdone: bool,
-    /// What to do once the journal is durable up to a position.
+    /// An action to run once the journal is durable up to the given position.
     awaiting: Option<(u64, Awaited)>,
-    /// What the oracle said last ([`Failover::Oracle`]); with the oracle itself, what holds.
+    /// The latest known ruling ([`Failover::Oracle`]). Authoritative on the oracle.
     ruling: Ruling,
-    /// Who may be a member by what the oracle said, and by what this primary has asked of it since.
+    /// The members of the latest ruling and of any ruling that this primary has proposed since.
     bound: BTreeSet<NodeId>,
-    /// When the timer last ran out: tells the node that it was paused.
+    /// The time of the last tick, used to detect process pauses.
     ticked: Duration,
-    /// The role, view and leader last said out of band.
+    /// The role, view and leader last reported.
     said: Option<(Role, u64, Option<NodeId>)>,
 }
 
-/// What waits for the view to be durable.
+/// An action deferred until the view is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Awaited {
-    /// To lead in it, in place of the node named.
+    /// Become primary, replacing the given node.
     Lead(Option<NodeId>),
-    /// To ask the others for firm promises.
+    /// Request firm promises from the peers.
     Campaign,
 }
 
@@ -216,8 +212,8 @@ impl PrimaryBackup {
         self.wait(now);
         let first = self.me == NodeId(0);
         if recovered.is_empty() && first {
-            // A new cluster begins with the first node in view 0. It leads only once the disk
-            // says that it has lived, so that it can't begin twice.
+            // The first node leads a new cluster in view 0. It waits until its incarnation is durable, so that it
+            // cannot bootstrap twice.
             self.awaiting = Some((self.journal.written(), Awaited::Lead(None)));
         } else if self.config.failover == Failover::None && first {
             self.promote(now, effects);
@@ -227,7 +223,7 @@ impl PrimaryBackup {
         effects.set_timer(Tick, self.config.heartbeat);
     }
 
-    /// Enters a view of which the node has learned, and follows whoever leads in it.
+    /// Enters `view` as a backup, if it is newer than the current view.
     fn adopt(&mut self, view: u64, now: Reading, effects: &mut Effects<Self>) {
         if view <= self.view {
             return;
@@ -254,7 +250,7 @@ impl PrimaryBackup {
         match message {
             Message::Append { view, life, active, previous, entries, last, commit, probe } => {
                 if self.follow(from, view, now, effects) {
-                    // Another life may have been shut off since it was told that it is active.
+                    // `active` applies only to the named incarnation. An earlier one may have been fenced since.
                     self.in_sync = active && life == self.life;
                     self.append(from, previous, entries, last, probe, effects);
                     self.apply(commit.min(self.verified), effects);
@@ -283,7 +279,7 @@ impl PrimaryBackup {
             }
             Message::Rule(ruling) => self.rule(from, ruling, effects),
             Message::Ruling(ruling) => self.obey(ruling, now, effects),
-            // Of a view that is over.
+            // Ignore responses from other views.
             Message::Ack { .. } | Message::Reject { .. } | Message::SnapshotAck { .. } => {}
         }
     }
@@ -316,8 +312,8 @@ impl PrimaryBackup {
         effects.set_timer(Tick, self.config.heartbeat);
         let since = now.monotonic.saturating_sub(self.ticked);
         self.ticked = now.monotonic;
-        // A node that was paused has heard nobody, and that says nothing of the others. The naive
-        // failover doesn't think of it.
+        // Silence during this node's own pause is no evidence of peer failure. Timeout failover deliberately omits this
+        // check.
         let paused = since > self.config.heartbeat + self.config.failover_timeout / 2;
         if paused && self.config.failover != Failover::Timeout {
             self.forgive(now);
@@ -329,7 +325,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Starts all waiting anew.
+    /// Restarts all failure-detection timeouts.
     fn forgive(&mut self, now: Reading) {
         if let Some(leading) = &mut self.leading {
             leading.peers.values_mut().for_each(|peer| peer.heard = now.monotonic);
@@ -337,7 +333,7 @@ impl PrimaryBackup {
         self.deadline = now.monotonic + self.config.patience(self.me, self.view, self.attempts);
     }
 
-    /// Applies committed entries and answers those who wait for them.
+    /// Applies committed entries and responds to the waiting clients.
     fn apply(&mut self, commit: u64, effects: &mut Effects<Self>) {
         while self.log.applied() < commit
             && let Some((index, outcome)) = self.log.apply_next(self.config.bug)
@@ -351,8 +347,8 @@ impl PrimaryBackup {
         }
     }
 
-    /// Rewrites the log on disk as a snapshot, once it holds more entries than configured and
-    /// more than the state has keys: then the work per entry stays constant.
+    /// Rewrites the log as a snapshot once its entry count exceeds both `snapshot_every` and the number of keys. This
+    /// keeps the amortized cost per entry constant.
     fn compact(&mut self, effects: &mut Effects<Self>) {
         let every = self.config.snapshot_every.max(1);
         let unapplied = self.log.last() - self.log.applied();
@@ -381,7 +377,7 @@ impl PrimaryBackup {
         self.journal.append(Record::Entries { first, entries }, effects);
     }
 
-    /// Tells the controller when role, view or leader have changed.
+    /// Reports the status if the role, view or leader has changed.
     fn say(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let saying = (self.role, self.view, self.leader);
         if self.said.replace(saying) != Some(saying) {

@@ -1,16 +1,17 @@
-//! A witness that keeps no data and says who belongs: the oracle ([`Failover::Oracle`](super::Failover::Oracle)).
+//! The oracle: a witness that stores no data and decides membership ([`Failover::Oracle`](super::Failover::Oracle)).
 //!
-//! It has one **ruling** on disk: who leads in which view, and who its members are. A member may ask for another one: the
-//! primary without a backup that is silent, or with one that has caught up; a backup with itself alone, in a view of its
-//! own. Only who knows the present ruling is heard, so of two who ask at once one gets his will, and the other learns of it
-//! and obeys.
+//! The oracle persists one **ruling**: the view, its primary and the members. A member may propose the next ruling. The
+//! primary does so to drop an unresponsive backup or add one that has caught up; a backup does so to become the sole
+//! member in a view of its own. A proposal must be based on the current ruling, so only one of two concurrent proposals
+//! wins, and the loser adopts the result.
 //!
-//! The primary answers no write before every node has it that may be a member, and no read before each of those has echoed a
-//! probe. So whoever takes over has everything that was acknowledged, and whoever was replaced acknowledges nothing more,
-//! though nobody may have told him. No clock is relied on, and while all is well the oracle is not asked.
+//! The primary acknowledges a write only once every possible member has it, and serves a read only once each of them
+//! has echoed a probe. A new primary therefore has every acknowledged write, and a deposed primary cannot acknowledge
+//! more, even if it is unaware of the change. The protocol does not depend on clocks, and does not contact the oracle
+//! in normal operation.
 //!
-//! The shape is that of L. Lamport, D. Malkhi and L. Zhou, "Vertical Paxos and Primary-Backup Replication" (2009), where
-//! the master is itself replicated. Here it is one node: while it is away nobody is replaced.
+//! Follows L. Lamport, D. Malkhi and L. Zhou, "Vertical Paxos and Primary-Backup Replication" (2009), where the master
+//! is itself replicated. Here it is a single node, and reconfiguration is unavailable while it is down.
 
 use std::collections::BTreeSet;
 
@@ -20,12 +21,12 @@ use super::message::{Message, Record, Ruling};
 use super::{Awaited, PrimaryBackup};
 
 impl PrimaryBackup {
-    /// Whether this node is the oracle: it comes after all others.
+    /// Whether this node is the oracle, whose id follows those of the data nodes.
     pub(super) fn is_oracle(&self) -> bool {
         self.me.0 >= self.config.nodes
     }
 
-    /// The oracle is asked for a ruling in place of the present one, and says what holds now.
+    /// Handles a proposal on the oracle, and responds with the resulting ruling.
     pub(super) fn rule(&mut self, from: NodeId, wanted: Ruling, effects: &mut Effects<Self>) {
         let present = &self.ruling;
         if wanted.number == present.number.saturating_add(1)
@@ -45,14 +46,14 @@ impl PrimaryBackup {
         effects.send(NodeId(self.config.nodes), Message::Rule(ruling));
     }
 
-    /// Asks to lead. Who is no member, or doesn't know how things are, is told.
+    /// Proposes this node as primary. A non-member or a node with a stale ruling just receives the current ruling.
     pub(super) fn claim(&self, effects: &mut Effects<Self>) {
         if let Some(view) = self.config.next_view(self.view.max(self.ruling.view), self.me) {
             self.petition(view, BTreeSet::from([self.me]), effects);
         }
     }
 
-    /// As the primary, asks for these members, unless they are.
+    /// On the primary, proposes `members` unless they are already the membership.
     pub(super) fn belong(&mut self, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
         if members != self.ruling.members || members != self.bound {
             self.bound.extend(&members);
@@ -60,12 +61,12 @@ impl PrimaryBackup {
         }
     }
 
-    /// Hears and obeys.
+    /// Adopts a newer ruling from the oracle.
     pub(super) fn obey(&mut self, ruling: Ruling, now: Reading, effects: &mut Effects<Self>) {
         if ruling.number <= self.ruling.number {
             return;
         }
-        // Whatever was asked for under an earlier one is void.
+        // Proposals based on earlier rulings can no longer succeed.
         self.bound.clone_from(&ruling.members);
         self.ruling = ruling;
         let view = self.ruling.view;

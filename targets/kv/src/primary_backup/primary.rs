@@ -1,4 +1,4 @@
-//! The primary: takes requests, sends its log, commits, answers.
+//! The primary role: request handling, replication and commitment.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,22 +14,21 @@ use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Command;
 
-/// No primary holds more unanswered requests than this.
+/// The maximum number of outstanding requests.
 const MAX_PENDING: usize = 8192;
-/// How many messages with entries may be on their way to a backup at once. With more requests
-/// than that in progress, entries gather and share messages and syncs.
+/// The maximum number of batches in flight per backup. Further entries accumulate and share messages and syncs.
 const WINDOW: usize = 2;
 
-/// What a primary keeps of its backups and clients.
+/// The primary's state for its backups and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leading {
-    /// The index of the view's first entry. Nothing is committed and nothing read before it is:
-    /// until then the primary doesn't know how much of what it found was acknowledged.
+    /// The index of the view's first entry. Commits and reads wait for that entry, because until then the primary does
+    /// not know which inherited entries were acknowledged.
     start: u64,
     pub(super) peers: BTreeMap<NodeId, Peer>,
-    /// Who waits for which entry.
+    /// The waiting request for each log index.
     pub(super) pending: BTreeMap<u64, RequestId>,
-    /// Reads that wait for a majority to confirm the probe named first.
+    /// Reads awaiting confirmation, each with the probe number that confirms it.
     reads: VecDeque<(u64, RequestId, Op)>,
     /// The latest probe sent out.
     probe: u64,
@@ -39,34 +38,33 @@ pub(super) struct Leading {
     outgoing: Option<(Position, Vec<u8>)>,
 }
 
-/// A backup, as the primary knows it.
+/// The primary's view of a backup's progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
-    /// The greatest life heard of.
+    /// The highest incarnation seen.
     life: u64,
-    /// When it last answered.
+    /// The time of the backup's last response.
     pub(super) heard: Duration,
-    /// No write is answered without it ([`Replication::Sync`], except by vote).
+    /// Whether writes wait for this backup ([`Replication::Sync`], except with failover by vote).
     active: bool,
-    /// It has everything up to here on disk.
+    /// The backup has every entry up to this index on disk.
     matched: u64,
     /// The next entry to send.
     next: u64,
-    /// The first and last entries of the messages on their way.
+    /// The first and last index of each batch in flight.
     batches: VecDeque<(u64, u64)>,
-    /// When something was last sent.
+    /// The time of the last message to the backup.
     sent: Duration,
     /// The latest probe echoed.
     probe: u64,
-    /// It is being sent a snapshot, of which it has this many bytes.
+    /// The number of bytes acknowledged, during a snapshot transfer.
     snapshot: Option<u64>,
-    /// When its shutting off was last asked for.
+    /// The time of the last request to fence the backup.
     fencing: Option<Duration>,
 }
 
 impl PrimaryBackup {
-    /// Begins to lead in `self.view`, which is durable. `active` are the backups without which no
-    /// write is answered from the start.
+    /// Becomes primary of `self.view`, which must be durable. `active` is the initial active set.
     pub(super) fn lead(&mut self, active: &[NodeId], now: Reading, effects: &mut Effects<Self>) {
         let last = self.log.last();
         let peer = |node: &NodeId| Peer {
@@ -94,7 +92,7 @@ impl PrimaryBackup {
         self.advance(now, effects);
     }
 
-    /// Ends leading. What is in the log may still take effect.
+    /// Stops being primary. Logged requests may still take effect.
     pub(super) fn step_down(&mut self, effects: &mut Effects<Self>) {
         let Some(leading) = self.leading.take() else { return };
         for id in leading.pending.into_values() {
@@ -119,8 +117,8 @@ impl PrimaryBackup {
         self.pump_all(now, effects);
     }
 
-    /// Answers a read from the applied state: by vote, once a majority has confirmed that nobody
-    /// else leads; with an oracle, once all members have; otherwise at once.
+    /// Serves a read from the applied state. Waits for confirmation from a majority with `vote`, or from all members
+    /// with `oracle`. Other modes respond immediately.
     pub(super) fn read(&mut self, id: RequestId, op: Op, now: Reading, effects: &mut Effects<Self>) {
         let Some(leading) = &mut self.leading else { return };
         let behind = self.log.applied() < leading.start && self.config.bug != Some(Bug::ReadBeforeApply);
@@ -131,20 +129,20 @@ impl PrimaryBackup {
             let reply = self.log.store().read(&op);
             return self.respond(id, reply.ok_or(Refusal::NotSupported), effects);
         }
-        // A probe that is under way may have been answered before this read came.
+        // A probe in flight may have been echoed before this read arrived.
         let joins = self.config.bug == Some(Bug::ReadJoinsRoundUnderWay) && leading.confirmed < leading.probe;
         leading.reads.push_back((leading.probe + u64::from(!joins), id, op));
         self.confirm(now, effects);
     }
 
-    /// Answers the reads that are confirmed, and sends a probe for the others unless one is under
-    /// way: reads that arrive meanwhile share the next.
+    /// Serves the confirmed reads, and sends a probe for the rest unless one is in flight. Reads that arrive meanwhile
+    /// share the next probe.
     fn confirm(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let needed = self.config.majority().saturating_sub(1);
         let Some(leading) = &mut self.leading else { return };
         let mut echoed: Vec<u64> = leading.peers.values().map(|peer| peer.probe).collect();
         echoed.sort_unstable_by(|a, b| b.cmp(a));
-        // Alone, a node is its own majority, and all members.
+        // A node without peers needs no confirmation.
         let alone = leading.probe + 1;
         leading.confirmed = match needed.checked_sub(1) {
             _ if self.config.failover == Failover::Oracle => {
@@ -172,7 +170,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// A backup has entries on disk.
+    /// Handles a backup's `Ack`.
     pub(super) fn acked(
         &mut self,
         from: NodeId,
@@ -200,7 +198,7 @@ impl PrimaryBackup {
             if leading.outgoing.as_ref().is_some_and(|(position, _)| peer.matched >= position.index) {
                 peer.snapshot = None;
             }
-            // It has everything that was acknowledged, and from now on nothing is without it.
+            // The backup has every acknowledged write, so add it to the active set.
             if matched > 0 && peer.matched >= applied {
                 peer.active = true;
             }
@@ -210,7 +208,7 @@ impl PrimaryBackup {
         self.pump(from, now, effects);
     }
 
-    /// A backup's log doesn't join.
+    /// Handles a backup's `Reject`.
     pub(super) fn rejected(
         &mut self,
         from: NodeId,
@@ -234,7 +232,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// A backup has a part of a snapshot.
+    /// Handles a backup's `SnapshotAck`.
     pub(super) fn snapshot_acked(
         &mut self,
         from: NodeId,
@@ -259,7 +257,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// A backup that has just answered.
+    /// Records a response from a backup and returns its progress.
     fn peer(&mut self, node: NodeId, life: u64, now: Reading) -> Option<&mut Peer> {
         let peer = self.leading.as_mut()?.peers.get_mut(&node)?;
         peer.life = peer.life.max(life);
@@ -267,7 +265,7 @@ impl PrimaryBackup {
         Some(peer)
     }
 
-    /// Commits what may be committed.
+    /// Advances the commit index and applies the newly committed entries.
     pub(super) fn advance(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let Some(leading) = &self.leading else { return };
         let own = if self.bug(Bug::LeaderCountsItselfBeforeDurable) { self.log.last() } else { self.log.durable() };
@@ -290,7 +288,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// How many nodes must have an entry for it to be committed, by vote.
+    /// The commit quorum size with failover by vote.
     fn needed(&self, now: Reading) -> usize {
         if self.bug(Bug::DeposedPrimaryStillAcks)
             && let Some(leading) = &self.leading
@@ -302,7 +300,7 @@ impl PrimaryBackup {
         self.config.majority()
     }
 
-    /// The primary's part of a tick: what was lost is sent again, the silent are dealt with.
+    /// Retransmits, sends heartbeats and handles unresponsive backups.
     pub(super) fn lead_on(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let late = self.config.heartbeat * 2;
         for node in self.others() {
@@ -326,7 +324,7 @@ impl PrimaryBackup {
         self.advance(now, effects);
     }
 
-    /// Backups that have not answered for too long.
+    /// Handles timed-out backups according to the failover strategy.
     fn drop_silent(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let timeout = self.config.failover_timeout;
         let Some(leading) = &mut self.leading else { return };
@@ -369,7 +367,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// A backup was shut off: the primary goes on without it.
+    /// Removes a fenced backup from the active set.
     pub(super) fn without(&mut self, node: NodeId, now: Reading, effects: &mut Effects<Self>) {
         if let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&node)) {
             peer.active = false;
@@ -385,7 +383,7 @@ impl PrimaryBackup {
         }
     }
 
-    /// Sends a backup the entries it hasn't been sent, within the window. Whether any were sent.
+    /// Sends unsent entries to a backup until its window is full. Returns true if anything was sent.
     fn pump(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) -> bool {
         let mut pumped = false;
         loop {
@@ -429,11 +427,11 @@ impl PrimaryBackup {
         effects.send(to, Message::Append { view, life, active, previous, entries, last, commit, probe });
     }
 
-    /// Sends a backup the part of the snapshot that it lacks.
+    /// Sends a backup its next snapshot chunk.
     fn send_part(&mut self, to: NodeId, now: Reading, effects: &mut Effects<Self>) {
         let base = self.log.base().index;
         let Some(leading) = &mut self.leading else { return };
-        // A snapshot from before the first entry kept would not be joined by what follows.
+        // A snapshot older than the log's base would leave a gap before the retained entries.
         if leading.outgoing.as_ref().is_none_or(|(position, _)| position.index < base) {
             let index = self.log.applied();
             let view = self.log.view_at(index).unwrap_or(0);

@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
 
-/// Where a write's tag comes from.
+/// The source of write tags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Timestamps {
     /// One more than the greatest of R replicas: later writes have greater tags.
     #[default]
     Logical,
-    /// The coordinator's wall clock: the last write by the *clocks* wins, so a node whose clock
-    /// runs ahead overrules every later write of the others.
+    /// The coordinator's wall clock (last write wins). A node whose clock is ahead overrides later writes from other
+    /// nodes.
     Wall,
 }
 
@@ -28,30 +28,28 @@ pub enum Timestamps {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// Members of the cluster.
+    /// The number of nodes.
     pub nodes: u16,
-    /// N: how many nodes keep a key. All of them when absent.
+    /// N: the number of replicas per key. Defaults to all nodes.
     pub replicas: Option<u16>,
-    /// R: how many of a key's replicas a read waits for, and the tag query of a write.
+    /// R: the quorum size for reads and for the tag query of a write.
     pub read_quorum: u16,
-    /// W: how many of a key's replicas a write waits for, and the second phase of a read.
+    /// W: the quorum size for writes and for the write-back of a read.
     pub write_quorum: u16,
-    /// Where tags come from.
+    /// The source of write tags.
     pub timestamps: Timestamps,
-    /// Whether a read makes sure that W replicas hold what it returns.
+    /// Whether a read stores its result on W replicas before returning.
     pub write_back: bool,
-    /// Whether replicas that answered a read with an old value are sent the newer one, after
-    /// the answer and without waiting.
+    /// Whether stale replicas found by a read are updated asynchronously after the response.
     pub read_repair: bool,
-    /// How long a coordinator tries.
+    /// The coordinator's timeout per request.
     pub request_timeout: Duration,
-    /// How many log records may pile up, beyond what the state needs, before the log is
-    /// rewritten.
+    /// The number of redundant log records that triggers compaction.
     pub snapshot_every: u64,
     /// Places keys on nodes when N is less than the number of nodes.
     #[serde(with = "crate::config::seed")]
     pub seed: Seed,
-    /// A planted bug. None in earnest.
+    /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
@@ -64,8 +62,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// A cluster of `nodes` that keeps every key on every node, reads from `r` and writes to `w`
-    /// of them. Everything else is set to be safe.
+    /// A fully replicated cluster with read quorum `r`, write quorum `w` and otherwise safe settings.
     pub fn new(nodes: u16, r: u16, w: u16, seed: Seed) -> Self {
         Config {
             nodes,
@@ -100,7 +97,7 @@ impl Config {
         self.write_quorum.clamp(1, self.replica_count()).into()
     }
 
-    /// How many nodes must grant a lock.
+    /// The quorum size for locks.
     pub fn majority(&self) -> usize {
         usize::from(self.nodes) / 2 + 1
     }
@@ -110,7 +107,7 @@ impl Config {
         (0..self.nodes.max(1)).map(NodeId).collect()
     }
 
-    /// The nodes that keep `key`: N consecutive ones from a place that is a function of the key.
+    /// The replicas of `key`: N consecutive nodes starting at a hash of the key.
     pub fn placement(&self, key: &str) -> Vec<NodeId> {
         let first = if self.replica_count() == self.nodes {
             0
@@ -126,7 +123,7 @@ impl Config {
         (0..u32::from(self.replica_count())).map(|i| NodeId(((u32::from(first) + i) % nodes) as u16)).collect()
     }
 
-    /// How often silent replicas are asked again.
+    /// The retransmission interval.
     pub fn retransmit(&self) -> Duration {
         (self.request_timeout / 8).clamp(Duration::from_millis(5), Duration::from_millis(100))
     }

@@ -1,4 +1,4 @@
-//! The coordinator's side: rounds of questions, from the request to its answer.
+//! The coordinator: drives each client request through its rounds of replica requests.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,21 +13,21 @@ use super::{MAX_OPERATIONS, Quorum, Tick};
 use crate::api::{Key, Op, Refusal, Reply, Request, Response, Token, Value};
 use crate::bugs::Bug;
 
-/// No scan gives back more bytes of keys and values than this, a page apart; a longer one is
-/// refused as [`Unavailable`](Refusal::Unavailable).
+/// The maximum size of a scan's keys and values, excluding the last page. Larger scans fail with
+/// [`Unavailable`](Refusal::Unavailable).
 const MAX_SCAN_BYTES: usize = 32 << 20;
 
-/// What becomes of an operation when an answer has come in.
+/// An operation's transition after a replica responds.
 enum Next {
-    /// It waits for more answers.
+    /// Wait for more responses.
     Wait,
-    /// It answers its client and is over.
+    /// Respond to the client and finish.
     Finish(Result<Reply, Refusal>),
-    /// It answers its client and stays, to repair old replicas.
+    /// Respond to the client, then repair stale replicas.
     Linger(Value, Tag),
-    /// It goes into another round.
+    /// Start another round.
     Round(Phase, Ask, Vec<NodeId>),
-    /// Its acquisition failed: replicas take their grants back.
+    /// Fail a lock acquisition and revoke its partial grants.
     Abandon(Refusal),
 }
 
@@ -42,7 +42,7 @@ impl Quorum {
             Op::Cas { .. } | Op::Txn { .. } => return self.respond(Some(id), Err(Refusal::NotSupported), effects),
             Op::Read { key } => {
                 let mut targets = self.config.placement(&key);
-                // One's own replica is always the fastest, so with R = 1 nobody else need be asked.
+                // The local replica always responds first, so R = 1 needs no other replica.
                 if self.config.reads() == 1 && !self.config.read_repair && targets.contains(&self.me) {
                     targets = vec![self.me];
                 }
@@ -55,7 +55,7 @@ impl Quorum {
                     Timestamps::Wall => {
                         let mut time = u64::try_from(now.wall.as_nanos()).unwrap_or(u64::MAX);
                         if self.config.bug == Some(Bug::TieBrokenByArrival) {
-                            // A clock of milliseconds, or no two times would ever be the same.
+                            // Truncate to milliseconds so that ties can occur.
                             time -= time % 1_000_000;
                         }
                         let tag = Tag { time, round: self.next_round() };
@@ -95,7 +95,7 @@ impl Quorum {
         RoundId { node: self.me, life: self.life, number: self.rounds + 1 }
     }
 
-    /// Puts an operation's question to its targets.
+    /// Starts a round by sending the operation's request to its replicas.
     fn begin(&mut self, operation: Operation, now: Reading, effects: &mut Effects<Self>) {
         let round = self.next_round();
         self.rounds += 1;
@@ -109,7 +109,7 @@ impl Quorum {
         }
     }
 
-    /// Puts a question to one replica.
+    /// Sends a request to one replica, which may be local.
     fn put(&mut self, to: NodeId, round: RoundId, ask: &Ask, now: Reading, effects: &mut Effects<Self>) {
         if to != self.me {
             return effects.send(to, Message::Ask { round, ask: ask.clone() });
@@ -123,9 +123,8 @@ impl Quorum {
         }
     }
 
-    /// Hands the own replica's answers to their rounds, as far as they are durable. A round may
-    /// start another that is answered at once, so this goes on until none is left; every
-    /// operation has few rounds, except a scan, which ends at its limit.
+    /// Delivers the local replica's durable responses. Loops because a delivery may start a round that completes
+    /// immediately. Terminates because operations have few rounds and scans have a size limit.
     pub(super) fn settle(&mut self, now: Reading, effects: &mut Effects<Self>) {
         loop {
             let durable = self.journal.durable_position();
@@ -175,7 +174,7 @@ impl Quorum {
         }
     }
 
-    /// Decides on an operation by the answers it has.
+    /// Computes an operation's transition from the responses so far.
     fn next(&self, operation: &Operation, now: Reading) -> Next {
         let answered = operation.answers.len();
         match &operation.phase {
@@ -195,7 +194,7 @@ impl Quorum {
             Phase::WriteBack { holders, .. } if answered + holders < self.config.writes() => Next::Wait,
             Phase::WriteBack { value, .. } => Next::Finish(Ok(Reply::Value(Some(value.clone())))),
             Phase::Repair { .. } if answered < operation.targets.len() => Next::Wait,
-            // Nobody waits for it any more.
+            // The client already has its response.
             Phase::Repair { .. } => Next::Finish(Ok(Reply::Done)),
             Phase::Scan { prefix, found, bytes } => self.after_page(operation, prefix, found, *bytes),
             Phase::AcquireToken { lock, lease } => {
@@ -227,7 +226,7 @@ impl Quorum {
                 if granted < self.config.majority() {
                     return Next::Wait;
                 }
-                // The holder counts its lease from the moment it asked: nothing is left of it.
+                // The holder measures its lease from the request, so the lease has already expired.
                 if now.monotonic.saturating_sub(operation.started) >= *lease {
                     return Next::Abandon(Refusal::Unknown);
                 }
@@ -249,7 +248,7 @@ impl Quorum {
     /// R replicas have answered a read.
     fn after_read(&self, operation: &Operation, key: &Key) -> Next {
         let Some((tag, value, holders)) = operation.newest() else {
-            // No write of this key has finished, so there is nothing to make sure of.
+            // No write of this key has completed, so no write-back is needed.
             return Next::Finish(Ok(Reply::Value(None)));
         };
         if !self.config.write_back || holders >= self.config.writes() {
@@ -271,7 +270,7 @@ impl Quorum {
         if (0..self.config.nodes).any(|first| answered(self.config.group(first)) < self.config.reads()) {
             return Next::Wait;
         }
-        // A page that was cut says nothing of the keys behind its last one.
+        // A truncated page gives no information about the keys after its last entry.
         let mut end: Option<&Key> = None;
         let mut merged: BTreeMap<&Key, (Tag, &Value)> = BTreeMap::new();
         for answer in operation.answers.values() {
@@ -299,7 +298,7 @@ impl Quorum {
         Next::Round(Phase::Scan { prefix: prefix.clone(), found, bytes }, ask, operation.targets.clone())
     }
 
-    /// Answers a read, repairs those who gave an old value, and stays for those still to answer.
+    /// Responds to a read, repairs the stale replicas, and keeps the operation open for late responses.
     fn linger(&mut self, number: u64, mut operation: Operation, value: Value, tag: Tag, effects: &mut Effects<Self>) {
         let Phase::ReadQuery { key } = operation.phase else { return };
         self.respond(operation.request.take(), Ok(Reply::Value(Some(value.clone()))), effects);
@@ -312,8 +311,7 @@ impl Quorum {
         }
     }
 
-    /// Sends a replica the newer value if its answer was older; keeps the answer's if *that* is
-    /// newer than what one's own replica holds.
+    /// Sends `value` to a replica whose response was stale. If the response was newer, stores it locally instead.
     fn repair(&mut self, to: NodeId, answer: &Answer, key: Key, tag: Tag, value: Value, effects: &mut Effects<Self>) {
         let Answer::Value(theirs) = answer else { return };
         match theirs {
@@ -326,7 +324,7 @@ impl Quorum {
         }
     }
 
-    /// Stores a repaired value in one's own replica, if it has one of that key.
+    /// Stores a repaired value locally, if this node is a replica of the key.
     fn keep(&mut self, key: Key, tag: Tag, value: Value, effects: &mut Effects<Self>) {
         if !self.config.placement(&key).contains(&self.me) {
             return;
@@ -336,8 +334,8 @@ impl Quorum {
         }
     }
 
-    /// Answers a failed acquisition and asks all replicas, once, to take back what they granted.
-    /// Where that is lost the lease just runs out.
+    /// Fails an acquisition and asks all replicas once to revoke their grants. If that message is lost, the lease
+    /// simply expires.
     fn abandon(
         &mut self,
         number: u64,
@@ -352,14 +350,14 @@ impl Quorum {
             let round = self.next_round();
             self.rounds += 1;
             for to in self.config.all() {
-                // Nobody waits for the answers: there is no operation of this number.
+                // No operation has this round number, so the responses are ignored.
                 self.put(to, round, &ask, now, effects);
             }
         }
         self.respond(operation.request, Err(refusal), effects);
     }
 
-    /// Gives up on what took too long, and asks silent replicas again.
+    /// Times out expired operations and retransmits to unresponsive replicas.
     pub(super) fn tick(&mut self, now: Reading, effects: &mut Effects<Self>) {
         self.ticking = false;
         let age = |since: Duration| now.monotonic.saturating_sub(since);
@@ -372,14 +370,14 @@ impl Quorum {
         }
         let interval = self.config.retransmit();
         for (number, operation) in &mut self.operations {
-            // A read that has been answered doesn't go after those who are silent.
+            // A completed read does not retransmit for read repair.
             if operation.request.is_none() || age(operation.sent) < interval {
                 continue;
             }
             operation.sent = now.monotonic;
             let round = RoundId { node: self.me, life: self.life, number: *number };
             for to in &operation.targets {
-                // One's own replica never loses a question.
+                // Requests to the local replica are never lost.
                 if *to != self.me && !operation.answers.contains_key(to) {
                     effects.push(Effect::Send { to: *to, message: Message::Ask { round, ask: operation.ask.clone() } });
                 }
@@ -394,9 +392,9 @@ impl Quorum {
     fn time_out(&mut self, number: u64, operation: Operation, now: Reading, effects: &mut Effects<Self>) {
         match operation.phase {
             Phase::AcquireGrant { .. } => self.abandon(number, operation, Refusal::Unknown, now, effects),
-            // Some replica may have done it.
+            // A replica may have applied the request.
             Phase::WriteStore | Phase::Consent => self.respond(operation.request, Err(Refusal::Unknown), effects),
-            // Nothing was asked but questions; a write-back only spreads another's write.
+            // Only queries were sent, or a write-back that propagates an existing write.
             _ => self.respond(operation.request, Err(Refusal::Unavailable), effects),
         }
     }

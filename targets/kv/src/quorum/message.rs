@@ -1,4 +1,4 @@
-//! What the nodes say to each other, and what they write down.
+//! Quorum messages and log records.
 
 use std::time::Duration;
 
@@ -7,15 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{ClientId, Key, LockName, Value};
 
-/// One round of a coordinator: a question to several replicas. Never reused, not even after a
-/// restart.
+/// Identifies one request from a coordinator to a set of replicas. Unique across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RoundId {
     /// The coordinator.
     pub node: NodeId,
-    /// Which of its lives.
+    /// The coordinator's incarnation.
     pub life: u64,
-    /// Counts the rounds of a life.
+    /// The sequence number within the incarnation.
     pub number: u64,
 }
 
@@ -24,39 +23,39 @@ pub struct RoundId {
 pub struct Tag {
     /// A counter, or nanoseconds of the coordinator's wall clock.
     pub time: u64,
-    /// The write's round; its coordinator decides between equal times.
+    /// The write's round, which breaks ties by coordinator.
     pub round: RoundId,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// A coordinator asks a replica.
+    /// A coordinator's request to a replica.
     Ask {
         /// The coordinator's round.
         round: RoundId,
-        /// What.
+        /// The request.
         ask: Ask,
     },
-    /// A replica answers. All that the answer speaks of is durable.
+    /// A replica's response, which reflects only durable state.
     Answer {
         /// The coordinator's round.
         round: RoundId,
-        /// What.
+        /// The response.
         answer: Answer,
     },
-    /// Read repair: a newer value than the one you answered with. Not answered.
+    /// Read repair: updates a replica that returned a stale value. Not acknowledged.
     Repair {
         /// The key.
         key: Key,
-        /// Its tag.
+        /// The value's tag.
         tag: Tag,
-        /// Its value.
+        /// The value.
         value: Value,
     },
 }
 
-/// What a coordinator asks of a replica. Each may be repeated without harm.
+/// A request to a replica. All requests are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Ask {
     /// A key's tag and value.
@@ -64,13 +63,13 @@ pub enum Ask {
         /// The key.
         key: Key,
     },
-    /// Keep this unless you have something newer.
+    /// Store the value unless the replica has a newer one.
     Store {
         /// The key.
         key: Key,
-        /// Its tag.
+        /// The value's tag.
         tag: Tag,
-        /// Its value.
+        /// The value.
         value: Value,
     },
     /// A page of the keys with a prefix.
@@ -91,32 +90,32 @@ pub enum Ask {
         lock: LockName,
         /// Greater than every token seen.
         token: u64,
-        /// For whom.
+        /// The lease holder.
         client: ClientId,
-        /// For how long, from the replica's acceptance.
+        /// The duration, measured from the replica's acceptance.
         lease: Duration,
     },
     /// Extend a lease.
     Extend {
         /// The lock.
         lock: LockName,
-        /// Its token.
+        /// The lease's fencing token.
         token: u64,
-        /// Whose it is.
+        /// The lease holder.
         client: ClientId,
-        /// For how long, from the replica's acceptance.
+        /// The duration, measured from the replica's acceptance.
         lease: Duration,
     },
     /// End a lease.
     Free {
         /// The lock.
         lock: LockName,
-        /// Its token.
+        /// The lease's fencing token.
         token: u64,
-        /// Whose it is.
+        /// The lease holder.
         client: ClientId,
     },
-    /// Take back a grant that didn't reach a majority.
+    /// Revoke a grant that did not reach a majority.
     Abandon {
         /// The lock.
         lock: LockName,
@@ -125,49 +124,49 @@ pub enum Ask {
     },
 }
 
-/// What a replica answers.
+/// A replica's response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Answer {
-    /// To `Query`; `None` when the key is unset.
+    /// The response to `Query`. `None` if the key is unset.
     Value(Option<(Tag, Value)>),
-    /// To `Store`: this tag or a greater one is kept.
+    /// The response to `Store`: the replica holds this tag or a greater one.
     Stored,
-    /// To `Scan`.
+    /// The response to `Scan`.
     Page {
         /// In key order.
         entries: Vec<(Key, Tag, Value)>,
-        /// There are more keys behind the last one.
+        /// Whether more keys follow.
         more: bool,
     },
-    /// To `Token`.
+    /// The response to `Token`.
     Token {
         /// The greatest token ever used for the lock; zero for none.
         highest: u64,
-        /// An unexpired lease stands in the way.
+        /// Whether an unexpired lease exists.
         held: bool,
     },
-    /// To `Grant`, `Extend` and `Free`.
+    /// The response to `Grant`, `Extend` and `Free`.
     Lease {
-        /// Whether it was done.
+        /// Whether the request succeeded.
         granted: bool,
     },
 }
 
-/// What a node writes down.
+/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// The node began another life.
+    /// The node started a new incarnation.
     Life {
-        /// Its number.
+        /// The incarnation number.
         life: u64,
     },
     /// A register was set.
     Register {
         /// The key.
         key: Key,
-        /// Its tag.
+        /// The value's tag.
         tag: Tag,
-        /// Its value.
+        /// The value.
         value: Value,
     },
     /// A lock's state.
@@ -181,12 +180,12 @@ pub enum Record {
     },
 }
 
-/// A lease as written down: without the time of its end, which means nothing to the next life.
+/// A persisted lease. Omits the expiry time, because monotonic time is meaningless after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lease {
-    /// Its token.
+    /// The fencing token.
     pub token: u64,
-    /// Whose it is.
+    /// The lease holder.
     pub client: ClientId,
     /// The round that granted it.
     pub granted: RoundId,

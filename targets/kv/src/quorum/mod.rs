@@ -1,19 +1,17 @@
-//! A leaderless register and lock service: reads and writes by quorum.
+//! A leaderless register and lock service based on read and write quorums.
 //!
-//! Registers follow Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing
-//! Systems" (J. ACM 42(1), 1995), in the multi-writer form of Lynch and Shvartsman (FTCS 1997):
-//! a write asks R replicas for their tags, picks a greater one and stores it at W replicas; a read
-//! asks R replicas, takes the greatest tag and, with [`Config::write_back`], stores it at W
-//! replicas before it answers. With R + W > N, logical tags and write-back every register is
-//! linearizable. Each of the three can be taken away, and then it is not: see [`Config`].
+//! Registers follow Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems" (J. ACM 42(1),
+//! 1995), in the multi-writer form of Lynch and Shvartsman (FTCS 1997). A write queries R replicas for their tags,
+//! picks a greater one and stores it on W replicas. A read queries R replicas, takes the greatest tag and, with
+//! [`Config::write_back`], stores it on W replicas before responding. Linearizability requires R + W > N, logical tags
+//! and write-back, each of which [`Config`] can disable.
 //!
-//! Locks are leases granted by a majority of all nodes, each by its own monotonic clock, with
-//! tokens that only grow (the scheme of "Redlock" with fencing tokens added). A holder may count
-//! on its lease from the moment at which it *asked*, never from that of the answer. A holder that
-//! is paused past its lease does not notice; only a resource that checks tokens is safe from it.
+//! Locks are leases granted by a majority of all nodes and timed on each node's monotonic clock (Redlock with fencing
+//! tokens). A holder must measure its lease from the *request*, not the response. A holder paused past its lease does
+//! not notice, so only a resource that checks tokens is safe.
 //!
-//! Any node coordinates any request. A node's own replica takes part like every other, without
-//! the network. What a replica says is durable when it says it.
+//! Any node can coordinate any request. Its local replica participates like the others, but bypasses the network.
+//! Replica responses reflect only durable state.
 
 mod config;
 mod coordinator;
@@ -35,11 +33,11 @@ pub use message::{Answer, Ask, Message, Record, RoundId, Tag};
 use operation::Operation;
 use replica::Replica;
 
-/// No node coordinates more requests than this at once; further ones are refused as
+/// The maximum number of concurrent requests per coordinator. Further requests fail with
 /// [`Unavailable`](api::Refusal::Unavailable).
 pub const MAX_OPERATIONS: usize = 8192;
 
-/// The one timer: resends to silent replicas and gives up on what took too long.
+/// The only timer, which drives retransmissions and request timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -50,17 +48,17 @@ pub struct Quorum {
     me: NodeId,
     journal: Journal<Quorum>,
     replica: Replica,
-    /// Counts this node's lives, so that rounds and tags of an earlier life are never reused.
+    /// Incremented at every start, so that rounds and tags are never reused.
     life: u64,
-    /// The life's number is durable.
+    /// Whether the incarnation number is durable.
     ready: bool,
     /// The number of the latest round.
     rounds: u64,
-    /// By the number of the round that each is in.
+    /// Operations in progress, keyed by their current round number.
     operations: BTreeMap<u64, Operation>,
-    /// Answers of the node's own replica to its own rounds. Empty between steps.
+    /// Undelivered responses from the local replica. Empty between steps.
     arrived: VecDeque<(u64, Answer)>,
-    /// The same, waiting for the journal to be durable up to a position.
+    /// Local responses waiting for the journal to be durable up to a position.
     waiting: VecDeque<(u64, u64, Answer)>,
     ticking: bool,
     /// Records in the log since its last rewrite.
@@ -149,8 +147,8 @@ impl Quorum {
 
     fn receive(&mut self, from: NodeId, message: Message, now: Reading, effects: &mut Effects<Self>) {
         match message {
-            // Before the life's number is durable there is nothing to fear in answering: what is
-            // answered comes from the log, or is held like everything else.
+            // Responding is safe before the incarnation number is durable: the response either reflects the recovered
+            // log or waits for a sync.
             Message::Ask { round, ask } => {
                 let (answer, position) = self.serve(&ask, round, now, effects);
                 let effect = Effect::Send { to: from, message: Message::Answer { round, answer } };
@@ -176,8 +174,7 @@ impl Quorum {
         }
     }
 
-    /// The replica's answer, and the position up to which the journal must be durable before it
-    /// may be said.
+    /// Returns the replica's response and the journal position that must be durable before it is sent.
     fn serve(&mut self, ask: &Ask, round: RoundId, now: Reading, effects: &mut Effects<Self>) -> (Answer, u64) {
         let served = self.replica.serve(ask, round, now.monotonic, self.journal.written());
         if let Some(record) = served.record {

@@ -1,4 +1,4 @@
-//! A request on its way through its rounds.
+//! The coordinator's state for a client request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,28 +8,28 @@ use duress_target_api::{NodeId, RequestId};
 use super::message::{Answer, Ask, Tag};
 use crate::api::{ClientId, Key, LockName, Value};
 
-/// A request in one of its rounds: a question to several replicas, and what they answered.
+/// A client request in progress, with its current round and the responses so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Operation {
-    /// Who waits for the answer; nobody once it was given.
+    /// The waiting client request, or `None` after responding.
     pub(super) request: Option<RequestId>,
-    /// Whose request it is.
+    /// The requesting client.
     pub(super) client: ClientId,
-    /// When the request came, by the monotonic clock.
+    /// The request's arrival time on the monotonic clock.
     pub(super) started: Duration,
-    /// When the round's question was last sent.
+    /// The time of the round's last transmission.
     pub(super) sent: Duration,
-    /// The round's question.
+    /// The request sent to replicas in this round.
     pub(super) ask: Ask,
-    /// Whom it goes to.
+    /// The replicas that receive the request.
     pub(super) targets: Vec<NodeId>,
-    /// Who has answered what.
+    /// The responses received in this round.
     pub(super) answers: BTreeMap<NodeId, Answer>,
-    /// What the answers are for.
+    /// The purpose of this round.
     pub(super) phase: Phase,
 }
 
-/// What the answers of a round are for.
+/// The purpose of a round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Phase {
     /// A write that looks for the greatest tag.
@@ -39,21 +39,21 @@ pub(super) enum Phase {
         /// The value to write.
         value: Value,
     },
-    /// A write that stores.
+    /// A write that stores its value.
     WriteStore,
     /// A read that looks for the greatest tag.
     ReadQuery {
         /// The key.
         key: Key,
     },
-    /// A read that makes sure of what it will return.
+    /// A read that stores its result on a write quorum.
     WriteBack {
-        /// What it will return.
+        /// The value to return.
         value: Value,
-        /// How many replicas were known to hold it before this round.
+        /// The number of replicas known to hold the value before this round.
         holders: usize,
     },
-    /// A read that has been answered and waits for old values to repair.
+    /// A completed read that waits for late responses to repair stale replicas.
     Repair {
         /// The key.
         key: Key,
@@ -62,13 +62,13 @@ pub(super) enum Phase {
         /// The value that it returned.
         value: Value,
     },
-    /// A scan, page after page.
+    /// A paginated scan.
     Scan {
         /// The prefix.
         prefix: Key,
         /// The pages so far.
         found: Vec<(Key, Value)>,
-        /// Their keys' and values' bytes.
+        /// The size of the keys and values so far, in bytes.
         bytes: usize,
     },
     /// An acquisition that looks for the greatest token.
@@ -87,18 +87,18 @@ pub(super) enum Phase {
         /// The lease asked for.
         lease: Duration,
     },
-    /// A renewal or release that collects consents.
+    /// A renewal or release that collects votes.
     Consent,
 }
 
 impl Operation {
-    /// Replicas that granted and that refused.
+    /// The numbers of grants and refusals.
     pub(super) fn votes(&self) -> (usize, usize) {
         let granted = self.answers.values().filter(|a| **a == Answer::Lease { granted: true }).count();
         (granted, self.answers.len() - granted)
     }
 
-    /// The greatest tag with its value among the answers, and how many gave it.
+    /// The greatest tag among the responses, its value, and the number of replicas that returned it.
     pub(super) fn newest(&self) -> Option<(Tag, Value, usize)> {
         let tagged = || {
             self.answers.values().filter_map(|answer| match answer {

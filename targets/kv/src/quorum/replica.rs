@@ -1,4 +1,4 @@
-//! A node's share of the data: registers and leases. It knows nothing of quorums.
+//! A node's local registers and leases, independent of quorum logic.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -8,9 +8,9 @@ use super::message::{Answer, Ask, Lease, Record, RoundId, Tag};
 use crate::api::{Key, LockName, Value};
 use crate::bugs::Bug;
 
-/// No page of a scan has more entries than this …
+/// The maximum number of entries in a scan page.
 const PAGE_ENTRIES: usize = 4096;
-/// … or more bytes of keys and values, one entry apart.
+/// The maximum size of a scan page's keys and values. The last entry may exceed it.
 const PAGE_BYTES: usize = 512 << 10;
 
 /// Registers and leases of one node.
@@ -34,7 +34,7 @@ struct Register {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Lock {
     highest: u64,
-    /// With the end of the lease by this life's monotonic clock.
+    /// The lease and its expiry on this incarnation's monotonic clock.
     lease: Option<(Lease, Duration)>,
 }
 
@@ -49,8 +49,7 @@ impl Lock {
     }
 }
 
-/// An answer, the record that it rests on, and how far the journal must be durable before it may
-/// be said.
+/// A response, the record to persist for it, and the journal position that must be durable before it is sent.
 pub(super) struct Served {
     pub(super) answer: Answer,
     pub(super) record: Option<Record>,
@@ -58,7 +57,7 @@ pub(super) struct Served {
 }
 
 impl Replica {
-    /// An empty one.
+    /// Creates an empty replica.
     pub(super) fn new(bug: Option<Bug>) -> Self {
         Replica { bug, ..Replica::default() }
     }
@@ -67,7 +66,7 @@ impl Replica {
         self.digest
     }
 
-    /// How many records the state needs.
+    /// The number of records needed to persist the state.
     pub(super) fn len(&self) -> usize {
         self.registers.len() + self.locks.len()
     }
@@ -82,8 +81,8 @@ impl Replica {
         registers.chain(self.locks.iter().map(|(name, lock)| lock.record(name)))
     }
 
-    /// Takes in a record of an earlier life. A lease starts again in full: how much of it had
-    /// passed by the time of the crash isn't known, and too long is the safe side.
+    /// Replays a recovered record. A lease restarts at its full length, because the elapsed time is unknown and
+    /// overestimating is safe.
     pub(super) fn recover(&mut self, record: Record, now: Duration) {
         match record {
             Record::Life { .. } => {}
@@ -105,8 +104,7 @@ impl Replica {
         }
     }
 
-    /// Keeps a value unless a newer one is there; the record to write if it was kept, which will
-    /// be at `position` of the journal.
+    /// Stores a value unless a newer one exists. If stored, returns the record to write at journal `position`.
     pub(super) fn store(&mut self, key: Key, tag: Tag, value: Value, position: u64) -> Option<Record> {
         if let Some(old) = self.registers.get(&key) {
             let tied = self.bug == Some(Bug::TieBrokenByArrival) && old.tag.time == tag.time;
@@ -129,7 +127,7 @@ impl Replica {
 
     /// Answers a coordinator. `written` is the journal's position before this answer's record.
     pub(super) fn serve(&mut self, ask: &Ask, round: RoundId, now: Duration, written: u64) -> Served {
-        // Whatever changes or might repeat a change waits for all that is written.
+        // A response to a mutation, or to a possible retransmission of one, waits for all writes to be durable.
         let with = |answer, record: Option<Record>| Served {
             position: if record.is_some() { written + 1 } else { written },
             answer,
@@ -141,8 +139,7 @@ impl Replica {
                 Served {
                     answer: Answer::Value(register.map(|r| (r.tag, r.value.clone()))),
                     record: None,
-                    // A value that is not yet durable could be gone after a crash, and a reader
-                    // must not have seen it then.
+                    // A reader must not see a value that a crash could still lose.
                     position: register.map_or(0, |r| r.position),
                 }
             }
@@ -165,8 +162,8 @@ impl Replica {
                 }
                 let granted = *token > lock.highest && !lock.held(now);
                 let news = *token > lock.highest;
-                // A refusal, too, uses the token up: a late copy of this question must not be
-                // granted after the coordinator has given a definite answer.
+                // A refusal also consumes the token: a delayed duplicate of this request must not be granted after the
+                // coordinator has reported a definite failure.
                 lock.highest = lock.highest.max(*token);
                 if granted {
                     let grant = Lease { token: *token, client: *client, granted: round, length: *lease, ended: None };
@@ -182,7 +179,7 @@ impl Replica {
                         if whosever
                             || l.token == *token && l.client == *client && l.ended.is_none() && now < *until =>
                     {
-                        // A late copy must not shorten what a newer extension gave.
+                        // A delayed duplicate must not shorten a newer extension.
                         *until = (*until).max(now.saturating_add(*lease));
                         let longer = *lease > l.length;
                         l.length = l.length.max(*lease);
@@ -191,8 +188,7 @@ impl Replica {
                     _ => None,
                 });
                 let record = match &held {
-                    // After a restart the lease starts again at its length, so only a greater
-                    // length needs to be written down.
+                    // A lease restarts at its full length after a restart, so only a greater length must be persisted.
                     Some((lock, true)) if self.bug != Some(Bug::LongerRenewalNotWritten) => Some(lock.record(name)),
                     _ => None,
                 };
@@ -212,8 +208,7 @@ impl Replica {
         }
     }
 
-    /// Ends a lease if `ends` says so of it and its end. Asked again by the same round, the
-    /// answer is the same.
+    /// Ends a lease if `ends` accepts the lease and its expiry. Idempotent within a round.
     fn end(
         &mut self,
         name: &LockName,
@@ -250,7 +245,7 @@ impl Replica {
 
 fn hash(key: &Key, tag: Tag, value: &Value) -> u64 {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-    // Lengths first, so that no two registers read the same.
+    // Length prefixes make the encoding unambiguous.
     for text in [key, value] {
         hasher.update(&(text.len() as u64).to_le_bytes());
         hasher.update(text.as_bytes());

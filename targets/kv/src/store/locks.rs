@@ -1,4 +1,4 @@
-//! Locks with leases, judged by replicated time.
+//! Locks with leases that expire by replicated time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,15 +8,14 @@ use serde::{Deserialize, Serialize};
 use super::Outcome;
 use crate::api::{ClientId, LockName, Refusal, Reply, Token};
 
-/// By so much the wall clocks of two leaders may differ. A lease may begin by one that is behind and end by one that is
-/// ahead, so its lock is kept from others for that much longer (Gray and Cheriton, "Leases", 1989, allow for it at
-/// the holder).
+/// The maximum assumed offset between two leaders' wall clocks. A lease may start on a clock that is behind and expire
+/// on one that is ahead, so the lock stays unavailable for this much longer. Gray and Cheriton, "Leases" (1989), apply
+/// the margin at the holder instead.
 pub const MAX_CLOCK_OFFSET: Duration = Duration::from_millis(25);
 
-/// The locks that are held, or were when their lease ran out.
+/// The locks that are held or have expired without being released.
 ///
-/// Tokens come from one counter for all locks, so they increase per lock forever although a
-/// released lock leaves nothing behind.
+/// All locks share one token counter, so tokens keep increasing even though released locks are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Locks {
     granted: u64,
@@ -27,12 +26,12 @@ pub(super) struct Locks {
 struct Holder {
     client: ClientId,
     token: Token,
-    /// The replicated time from which the lease is over.
+    /// The lease's expiry in replicated time.
     until: Duration,
 }
 
 impl Locks {
-    /// Grants a lock that nobody holds, by any clock. Not reentrant: the holder itself is refused too.
+    /// Grants a lock that is free even allowing for clock offset. Locks are not reentrant.
     pub(super) fn acquire(&mut self, lock: &LockName, client: ClientId, lease: Duration, time: Duration) -> Outcome {
         if self.holders.get(lock).is_some_and(|holder| time < holder.until.saturating_add(MAX_CLOCK_OFFSET)) {
             return Err(Refusal::LockHeld);
@@ -61,20 +60,20 @@ impl Locks {
         Ok(Reply::Done)
     }
 
-    /// What [`renew`](Self::renew) is with
+    /// [`renew`](Self::renew) without the holder check, for
     /// [`Bug::LeaseRenewedAfterExpiry`](crate::bugs::Bug::LeaseRenewedAfterExpiry).
     pub(super) fn renew_whosever(&mut self, lock: &LockName, lease: Duration, time: Duration) -> Outcome {
         self.holders.get_mut(lock).ok_or(Refusal::NotHolder)?.until = time.saturating_add(lease);
         Ok(Reply::Done)
     }
 
-    /// What [`release`](Self::release) is with
+    /// [`release`](Self::release) without the holder check, for
     /// [`Bug::LockReleasedByStaleHolder`](crate::bugs::Bug::LockReleasedByStaleHolder).
     pub(super) fn release_whosever(&mut self, lock: &LockName) -> Outcome {
         self.holders.remove(lock).map(|_| Reply::Done).ok_or(Refusal::NotHolder)
     }
 
-    /// What a snapshot holds with [`Bug::FencingTokenReused`](crate::bugs::Bug::FencingTokenReused).
+    /// A copy with the token counter reset, for [`Bug::FencingTokenReused`](crate::bugs::Bug::FencingTokenReused).
     pub(super) fn without_tokens(&self) -> Locks {
         Locks { granted: 0, holders: self.holders.clone() }
     }

@@ -1,5 +1,4 @@
-//! Which request of each client was applied last, and its answer: what makes a repeated request
-//! apply once.
+//! Client sessions, which deduplicate retries by caching the result of each client's last request.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::Outcome;
 use crate::api::{ClientId, Refusal};
 
-/// How many clients are remembered. Beyond it, the one whose last request was applied longest ago
-/// is forgotten, on every replica at the same index.
+/// The maximum number of sessions. The least recently active is evicted, at the same index on every replica.
 pub const MAX_CLIENTS: usize = 4096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Sessions {
     clients: BTreeMap<ClientId, Session>,
-    /// The clients by the index of their last request: whom to forget first.
+    /// The clients by the index of their last request, which is the eviction order.
     oldest: BTreeMap<u64, ClientId>,
 }
 

@@ -1,4 +1,4 @@
-//! What the store must do, case by case.
+//! Unit tests of the store.
 
 use super::*;
 use crate::api::{ClientId, Held, Step, Token};
@@ -27,7 +27,7 @@ fn acquire(lock: &str, seconds: u64) -> Op {
 fn a_repeated_request_is_applied_once() {
     let mut store = Store::default();
     assert_eq!(store.apply(&at(1, request(1, 1, cas("k", None, "a")))), Ok(Reply::Done));
-    // Applied again it would be refused: the key is set now.
+    // A second application would fail, because the key is now set.
     assert_eq!(store.apply(&at(2, request(1, 1, cas("k", None, "a")))), Ok(Reply::Done));
     assert_eq!(
         store.apply(&at(2, request(1, 2, cas("k", None, "b")))),
@@ -63,7 +63,7 @@ fn a_lock_is_held_until_its_lease_runs_out() {
     assert_eq!(store.apply(&at(14, request(1, 3, renew(1)))), Ok(Reply::Done));
     assert_eq!(store.apply(&at(18, request(2, 3, acquire("l", 5)))), Err(Refusal::LockHeld));
     assert_eq!(store.apply(&at(19, request(1, 4, renew(1)))), Err(Refusal::NotHolder));
-    // The clock that says so may be ahead of the one by which it was renewed.
+    // The clock that expires the lease may be ahead of the one that renewed it.
     let late = |by, request| Command::Request { request, at: Duration::from_secs(19) + by };
     let nearly = MAX_CLOCK_OFFSET - Duration::from_nanos(1);
     assert_eq!(store.apply(&late(nearly, request(3, 1, acquire("l", 5)))), Err(Refusal::LockHeld));
@@ -80,7 +80,7 @@ fn replicated_time_does_not_go_back() {
     assert!(store.apply(&at(100, request(1, 1, acquire("l", 5)))).is_ok());
     assert!(store.apply(&at(3, request(2, 1, write("k", "v")))).is_ok());
     assert_eq!(store.time(), Duration::from_secs(100));
-    // A lease no clock can outlast must not overflow.
+    // The maximum lease duration must not overflow.
     assert!(store.apply(&at(100, request(1, 2, Op::Acquire { lock: "m".into(), lease: Duration::MAX }))).is_ok());
     assert_eq!(store.apply(&at(101, request(2, 2, acquire("m", 1)))), Err(Refusal::LockHeld));
 }
@@ -164,11 +164,11 @@ fn steps_of_a_transaction_see_those_before_them() {
     ];
     let asked = at(1, request(1, 1, txn(&steps)));
     assert_eq!(store.apply(&asked), Ok(Reply::Held(told.to_vec())));
-    assert_eq!(store.apply(&asked), Ok(Reply::Held(told.to_vec())), "a repetition gets the first answer");
+    assert_eq!(store.apply(&asked), Ok(Reply::Held(told.to_vec())), "a retry gets the cached result");
     assert_eq!(store.read(&Op::Read { key: "n".into() }), Some(Reply::Value(Some("-2".into()))));
     assert_eq!(store.read(&Op::Read { key: "l".into() }), Some(Reply::Held(vec![texts(&["b"])])));
     assert_eq!(store.read(&txn(&[("l", Step::Read)])), Some(Reply::Held(vec![texts(&["b"])])));
-    assert_eq!(store.read(&txn(&[("l", Step::Take)])), None, "it changes something");
+    assert_eq!(store.read(&txn(&[("l", Step::Take)])), None, "Take is not read-only");
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_key_holds_a_text_or_a_list() {
     assert_eq!(
         store.apply(&at(1, request(1, 2, cas("k", None, "x")))),
         Err(Refusal::CasMismatch { actual: None }),
-        "it is not unset"
+        "a list-valued key is not unset"
     );
     let listed = store.to_bytes();
     assert_eq!(Store::from_bytes(&listed).as_ref(), Some(&store));

@@ -1,7 +1,7 @@
-//! Transactions: several steps on several keys, all of them at one moment or none.
+//! Atomic multi-key transactions.
 //!
-//! Those that are less than serializable have two moments: they begin by reading what a leader has applied,
-//! and are committed at their place in the log. The isolation says what may have changed in between.
+//! Below serializable isolation, a transaction has two phases: it reads the leader's applied state when it begins, and
+//! commits at its log position. The isolation level determines which changes are allowed in between.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,35 +12,34 @@ use super::{Command, Outcome, Store};
 use crate::api::{Held, Key, Op, Refusal, Reply, Step};
 use crate::bugs::Bug;
 
-/// How transactions that read and change are kept apart from each other.
+/// The isolation level of read-write transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Isolation {
-    /// All steps at one moment.
+    /// All steps execute atomically at the log position.
     #[default]
     Serializable,
-    /// Reads come from the moment at which the transaction begins. It is refused if anybody has changed
-    /// since then what it changes: the first committer wins.
+    /// Reads see the state at the start of the transaction. Write-write conflicts abort it: the first committer wins.
     Snapshot,
-    /// The same, but nobody is refused for what others changed: updates may be lost.
+    /// Like `Snapshot`, but without write-write conflict detection, so updates may be lost.
     ReadAtomic,
-    /// What is read before the first change comes from the beginning, the rest from the end.
+    /// Reads before the first write see the state at the start. Later reads see the state at commit.
     ReadCommitted,
 }
 
-/// What a transaction found when it began.
+/// The result of a transaction's read phase.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Begun {
-    /// The last command that it could see.
+    /// The index of the last command visible to the transaction.
     index: u64,
-    /// What its steps told, but for those that tell when it is committed.
+    /// The result of each step, or `None` for steps evaluated at commit.
     told: Vec<Option<Held>>,
-    /// The keys that nobody else may change until then.
+    /// The keys whose modification before commit aborts the transaction.
     guarded: BTreeSet<Key>,
 }
 
 impl Begun {
-    /// About how many bytes it takes in a message.
+    /// The approximate encoded size in bytes.
     pub fn size(&self) -> usize {
         let held = |held: &Option<Held>| match held {
             Some(Held::Text(text)) => text.len(),
@@ -53,12 +52,12 @@ impl Begun {
 }
 
 impl Store {
-    /// An empty one that knows which command changed each key last, as [`begin`](Store::begin) needs it.
+    /// An empty store that tracks the last write to each key, as [`begin`](Store::begin) requires.
     pub fn with_changes() -> Store {
         Store { changed: Some(BTreeMap::new()), ..Store::default() }
     }
 
-    /// Begins a transaction: carries out its reads as they would be now.
+    /// Begins a transaction by evaluating its reads on the current state.
     pub fn begin(&self, steps: &[(Key, Step)], isolation: Isolation) -> Begun {
         let mut now = Store::default();
         for (key, _) in steps {
@@ -69,7 +68,7 @@ impl Store {
         let mut guarded = BTreeSet::new();
         let mut told = Vec::with_capacity(steps.len());
         for (key, step) in steps {
-            // What can't be done is refused when it is committed.
+            // An invalid step is rejected at commit.
             let held = now.step(key, step);
             let reads = *step == Step::Read;
             if !reads {
@@ -81,7 +80,7 @@ impl Store {
             }
             let guards = match isolation {
                 Isolation::Snapshot => !reads,
-                // What it reads of its own must be what it will have written.
+                // A read of the transaction's own update must match the value eventually written.
                 Isolation::ReadAtomic => reads && built_upon.contains(key),
                 Isolation::Serializable | Isolation::ReadCommitted => false,
             };
@@ -94,8 +93,7 @@ impl Store {
         Begun { index: self.index, told, guarded }
     }
 
-    /// What [`begin`](Store::begin) is with [`Bug::UncommittedRead`]: the transaction sees as well what others
-    /// have proposed, whether or not that will be committed.
+    /// [`begin`](Store::begin) for [`Bug::UncommittedRead`]: also sees proposed transactions, which may never commit.
     pub(crate) fn begin_upon<'c>(
         &self,
         proposed: impl Iterator<Item = &'c Command>,
@@ -127,7 +125,7 @@ impl Store {
         Ok(Reply::Held(told))
     }
 
-    /// Notes that the command applied last has changed what an operation changes.
+    /// Records the current index as the last write to each key that `op` modifies.
     pub(super) fn note(&mut self, op: &Op) {
         let Some(changed) = &mut self.changed else { return };
         match op {
@@ -140,7 +138,7 @@ impl Store {
         }
     }
 
-    /// What a key holds.
+    /// The value of a key.
     pub(super) fn held(&self, key: &Key) -> Held {
         match (self.entries.get(key), self.lists.get(key)) {
             (Some(text), _) => Held::Text(text.clone()),
@@ -149,10 +147,10 @@ impl Store {
         }
     }
 
-    /// Carries out all steps, one after the other. If one can't be, none is.
+    /// Executes the steps in order, rolling back if any fails.
     pub(super) fn transact(&mut self, steps: &[(Key, Step)]) -> Outcome {
         let mut told = Vec::with_capacity(steps.len());
-        // What keys held before they were changed. A single step can't be left half done.
+        // The undo log. A single step is atomic and needs none.
         let mut before = Vec::new();
         for (key, step) in steps {
             if steps.len() > 1 && !matches!(step, Step::Read) {
@@ -170,7 +168,7 @@ impl Store {
         Ok(Reply::Held(told))
     }
 
-    /// `None`: the key holds something of which this can't be asked, and nothing has changed.
+    /// Executes one step. Returns `None`, with no changes, if the step is invalid for the key's value.
     fn step(&mut self, key: &Key, step: &Step) -> Option<Held> {
         Some(match step {
             Step::Read => self.held(key),

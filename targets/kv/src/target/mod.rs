@@ -1,5 +1,4 @@
-//! The service's modes as targets: what can be chosen about each, what it promises then, and the
-//! machines' configuration.
+//! The service's modes as targets: their options, guarantees and machine configurations.
 
 mod model_hints;
 mod paxos;
@@ -21,17 +20,17 @@ pub use quorum::Quorum;
 
 /// A mode of the service, as a target.
 pub trait Kit: Target {
-    /// The machines' own configuration.
+    /// Builds the machine configuration from `options`.
     fn config(&self, options: &Opts, seed: Seed) -> Config;
 }
 
-/// Every mode. What is meant by no name comes first.
+/// All modes. The first is the default.
 pub static ALL: &[&'static dyn Kit] = &[&Paxos, &Quorum, &PrimaryBackup];
 
-/// The same, as plugs.
+/// All modes as target plugins.
 pub static TARGETS: &[&'static dyn Target] = &[&Paxos, &Quorum, &PrimaryBackup];
 
-/// The mode of this name.
+/// Looks up a mode by name.
 pub fn named(name: &str) -> Option<&'static dyn Kit> {
     ALL.iter().copied().find(|kit| kit.name() == name)
 }
@@ -39,13 +38,13 @@ pub fn named(name: &str) -> Option<&'static dyn Kit> {
 /// Bounds of heartbeats and timeouts inside a target, in milliseconds.
 const WAITS: std::ops::RangeInclusive<u64> = 1..=60_000;
 
-/// No target has more nodes.
+/// The maximum cluster size.
 const MAX_NODES: u64 = crate::MOST_NODES as u64;
 
-/// What every mode serves: registers, sets and locks.
+/// The operations that every mode supports: registers, sets and locks.
 static WITHOUT_LOG: &[&str] = &["read", "write", "add", "remove", "contains", "acquire", "renew", "release"];
 
-/// What takes one log besides, in which everything has its place.
+/// The operations that the log-based modes support.
 static EVERYTHING: &[&str] = &[
     "read",
     "write",
@@ -69,7 +68,7 @@ const fn heartbeat(whose: &'static str) -> Opt {
     Opt::millis("heartbeat", WAITS, 50, whose).hunted(15, 100)
 }
 
-/// Snapshots are rare unless a scenario or a hunt is about them.
+/// Snapshots are rare by default. Scenarios and hunts can lower the interval.
 const fn snapshot_every() -> Opt {
     let doc = "After how many records of its log a node writes a snapshot.";
     Opt::integer("snapshot_every", 1..=1_000_000_000, 10_000, doc).hunted(4, 400).shrunk(Shrink::Less)
@@ -91,12 +90,12 @@ fn bugs(mode: Mode) -> Vec<duress_core::plugin::Bug> {
     .collect()
 }
 
-/// A number of nodes. Its option is within bounds.
+/// Reads a node count from an option that has already been range-checked.
 fn count(options: &Opts, name: &str) -> u16 {
     u16::try_from(options.integer(name)).unwrap_or(u16::MAX)
 }
 
-/// An even number of voters gains nothing.
+/// Warns that an even number of voters adds no fault tolerance.
 fn even(nodes: u16) -> Option<Rule> {
     nodes.is_multiple_of(2).then_some(Rule::costs(
         "the number of nodes is even: it survives no more failures than one node less would",
@@ -104,12 +103,12 @@ fn even(nodes: u16) -> Option<Rule> {
     ))
 }
 
-/// The least number of nodes that is more than all others together.
+/// The size of the smallest majority.
 fn majority(nodes: u16) -> u16 {
     nodes / 2 + 1
 }
 
-/// A heartbeat must fit twice into the timeout that it prevents.
+/// Requires the heartbeat interval to be at most half the timeout.
 fn check_heartbeat(heartbeat: Duration, key: &'static str, timeout: Duration) -> Result<(), Problem> {
     if heartbeat * 2 <= timeout {
         return Ok(());
@@ -126,7 +125,7 @@ mod tests {
 
     use super::*;
 
-    /// A choice that the configuration doesn't tell from another would be one in name only.
+    /// An option value that leaves the configuration unchanged would have no effect.
     #[test]
     fn every_option_changes_the_configuration() {
         for kit in ALL {
@@ -151,7 +150,7 @@ mod tests {
                     let mut changed = usual.clone();
                     changed.set(option.name, other).unwrap();
                     let config = kit.config(&changed, Seed(1));
-                    // Clients' patience is nothing that the machines know.
+                    // `attempt_timeout` affects only clients.
                     assert!(option.name == "attempt_timeout" || !seen.contains(&config), "{}", option.name);
                     seen.push(config);
                 }

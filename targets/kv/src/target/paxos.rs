@@ -134,8 +134,8 @@ fn rules(nodes: u16, reads: &str, long: bool) -> Vec<Rule> {
     rules.into_iter().flatten().collect()
 }
 
-/// The strongest level that transactions keep. Reads alone always see one moment, but `reads: local` a past
-/// one.
+/// The strongest guaranteed isolation level. Read-only transactions always see a consistent snapshot, which may be
+/// stale with `reads: local`.
 fn isolation(options: &Opts) -> &'static str {
     let stale = options.choice("reads") == "local";
     match options.choice("isolation") {

@@ -11,8 +11,8 @@ use crate::primary_backup;
 /// A primary that sends its log to backups, with several ways to fail over.
 pub struct PrimaryBackup;
 
-// Nodes and failover depend on each other: a primary and a backup; a third voter where there is a vote,
-// because of two nodes neither can outvote the other, and a second backup where either may go on alone.
+// The defaults of `nodes` and `failover` depend on each other. The base is a primary and a backup. `vote` adds a third
+// node to break ties, and `fenced` a second backup.
 static OPTIONS: &[Opt] = &[
     Opt::choice(
         "failover",
@@ -50,7 +50,7 @@ static OPTIONS: &[Opt] = &[
     Opt::bug(),
 ];
 
-/// Reads from any node.
+/// The warning for reading from any node.
 pub(super) const STALE: Rule = Rule::breaks(
     "any node answers reads from what it has applied, so they may be stale",
     "a node that lags, or is cut off, doesn't know that it does",
@@ -119,8 +119,8 @@ impl Target for PrimaryBackup {
                 () if oracle => &["primary", "backup", "oracle"],
                 () => &["primary", "backup"],
             },
-            // Without a vote the service waits for its primary, or a backup takes over alone only
-            // where it was one when the others went.
+            // Only `vote` has a quorum. Other modes wait for the primary, or let a lone node take over only if it was
+            // already a backup when the others failed.
             quorum: vote.then(|| majority(nodes)).filter(|enough| *enough < nodes),
             sticky: !any,
             has_log: true,

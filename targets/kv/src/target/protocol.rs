@@ -1,5 +1,4 @@
-//! The service's words: a history's operations as its requests, its answers as replies, the same in
-//! every mode.
+//! Converts history operations to service requests, and service responses to replies, for all modes.
 
 use std::time::Duration;
 
@@ -15,13 +14,12 @@ use crate::api::{self, ClientId, Held, Refusal, Request, Response, Step, Token};
 use crate::config::Config;
 use crate::{paxos, primary_backup, quorum};
 
-/// Elements of the one set that has no key are stored as keys with this prefix, those of others with
-/// the set's key before them.
+/// The key prefix for elements of the unnamed set. A named set uses its own key as the prefix.
 const SET: &str = "set";
-/// What the key of an element holds when it is in the set, and when it has been taken out.
+/// The values that mark a set element as present or removed.
 const IN: &str = "1";
 const OUT: &str = "0";
-/// Ids are the sums of this key.
+/// The counter key used to generate ids.
 const IDS: &str = "ids";
 
 /// The key of an element of a set.
@@ -29,7 +27,7 @@ fn element(set: &str, element: &Value) -> Option<SmolStr> {
     Some(format_smolstr!("{set}/{}", text(element)?))
 }
 
-/// What the service is asked. `None` of what it doesn't have.
+/// Converts a history operation to a service operation, or returns `None` if it is unsupported.
 fn asked(op: &Op) -> Option<api::Op> {
     let Some(key) = op.key_text() else { return op.key.is_none().then(|| asked_of_all(op)).flatten() };
     let number = |name| op.value.get(name).and_then(Value::as_u64);
@@ -55,7 +53,7 @@ fn asked(op: &Op) -> Option<api::Op> {
     })
 }
 
-/// The same of operations that name no key.
+/// Converts a history operation that has no key.
 fn asked_of_all(op: &Op) -> Option<api::Op> {
     let steps = match (&op.f, op.value.as_sequence()) {
         (Function::Add, _) => {
@@ -90,7 +88,7 @@ fn micro(step: &Value) -> Option<(SmolStr, Step)> {
     Some((text(key)?, step))
 }
 
-/// What a successful answer gave back, if it is an answer to that operation.
+/// Converts a successful reply to a history value, or returns `None` if it does not match `op`.
 fn result(reply: &api::Reply, op: &Op) -> Option<Value> {
     Some(match (reply, &op.f, &op.key) {
         (api::Reply::Value(stored), Function::Read, Some(_)) => value(stored.as_ref()),
@@ -115,12 +113,12 @@ fn result(reply: &api::Reply, op: &Op) -> Option<Value> {
     })
 }
 
-/// What the steps of a transaction told, as the operation that it was gives it back.
+/// Converts the step results of a transaction to the result of `op`.
 fn told_by(told: &[Held], op: &Op) -> Option<Value> {
     Some(match (&op.f, told, op.value.as_sequence()) {
         // A log.
         (Function::Read, [one], None) => held(one),
-        // Accounts, in which nothing is zero.
+        // Bank accounts. An unset account has a balance of zero.
         (Function::Read, _, Some(accounts)) if accounts.len() == told.len() => {
             let balance = |one: &Held| if *one == Held::Nothing { Value::Int(0) } else { held(one) };
             Value::map(accounts.iter().cloned().zip(told.iter().map(balance)).collect()).ok()?

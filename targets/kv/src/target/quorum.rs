@@ -11,7 +11,7 @@ use crate::quorum;
 /// Replicas with read and write quorums and no leader.
 pub struct Quorum;
 
-/// More replicas than nodes are refused, in words of their own.
+/// Clamps to the node count, because `replicas > nodes` gets its own error message.
 fn majority_of_replicas(draft: &Draft<'_>) -> Value {
     let [replicas, nodes] = ["replicas", "nodes"].map(|name| draft.integer(name).unwrap_or(1));
     Value::Integer(replicas.min(nodes) / 2 + 1)
@@ -19,8 +19,7 @@ fn majority_of_replicas(draft: &Draft<'_>) -> Value {
 
 static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=MAX_NODES, 5),
-    // Not more than the most nodes there can be, to begin with: that it is more than the nodes there
-    // are deserves words of its own.
+    // Bounded only by `MAX_NODES` here, because `replicas > nodes` gets its own error message.
     Opt::integer("replicas", 1..=MAX_NODES, 5, "N: how many of them hold each key.")
         .or("all nodes", |draft| Value::Integer(draft.integer("nodes").unwrap_or(1)))
         .shrunk(Shrink::AtMost("nodes")),
@@ -36,7 +35,7 @@ static OPTIONS: &[Opt] = &[
     Opt::flag("write_back", true, "Whether a read writes what it found back to W replicas before it answers."),
     Opt::flag("read_repair", true, "Whether a read updates the stale replicas that it saw, after it has answered."),
     Opt::millis("request_timeout", WAITS, 500, "How long a node tries to reach a quorum."),
-    // A quorum write is never repeated, so there clients are three times as patient.
+    // Quorum writes are never retried, so the timeout is three times that of the other modes.
     Opt::attempt_timeout(1_500),
     snapshot_every(),
     Opt::bug(),
@@ -72,8 +71,7 @@ impl Target for Quorum {
                 return Err(Problem::new(&[key], message).suggest(format!("choose from 1 to {replicas}")));
             }
         }
-        // Where each key has replicas on some nodes only, those may be the ones that are away. Locks
-        // are granted by a majority.
+        // With partial replication, the failed nodes may be exactly a key's replicas. Locks always need a majority.
         let enough = (replicas == nodes).then(|| read.max(write).max(majority(nodes)));
         let safe = read + write > replicas && options.flag("write_back");
         let wall = options.choice("timestamps") == "wall";
@@ -81,7 +79,7 @@ impl Target for Quorum {
             groups: vec![Group::servers(nodes)],
             roles: &["replica"],
             quorum: enough.filter(|enough| *enough < nodes),
-            // Quorum writes are not remembered, so a repeated one might undo what came in between.
+            // Writes are not deduplicated, so a retry could overwrite an intervening write.
             exactly_once: false,
             attempt_timeout: options.duration("attempt_timeout"),
             notice: options.duration("request_timeout"),

@@ -1,5 +1,5 @@
-//! The planted bugs, without the harness: every one does harm in a named storm within a stated number
-//! of seeds, and the same seeds are clean without it. That hunts find them is tested with the binary.
+//! Tests the planted bugs without the harness. Each must cause a violation in a given scenario within a seed budget,
+//! and the same seeds must pass without it. End-to-end tests check that hunts find them.
 
 mod runner;
 mod scenarios;
@@ -7,10 +7,10 @@ mod scenarios;
 use duress_kv::bugs::{Bug, Mode};
 use scenarios::*;
 
-/// Finds what is wrong with a seed's run.
+/// Runs one seed and returns the violation, if any.
 type Run = fn(Option<Bug>, u64) -> Option<String>;
 
-/// In which storm a bug of a mode shows, within how many seeds.
+/// The scenario and seed budget that expose a bug in one mode.
 struct Row {
     bug: Bug,
     mode: Mode,
@@ -25,7 +25,7 @@ macro_rules! rows {
     };
 }
 
-/// The numbers leave room: a bug that shows in one of `n` runs is given several times `n` seeds.
+/// The budgets have a margin: a bug that appears in one of `n` runs gets several times `n` seeds.
 const ROWS: &[Row] = rows! {
     AckBeforeDurable in Paxos: paxos_power_cuts, 30;
     AckBeforeDurable in PrimaryBackup: vote_power_cuts, 30;
@@ -79,8 +79,8 @@ const ROWS: &[Row] = rows! {
     LockLeaseForgottenOnRestart in Quorum: quorum_locks, 30;
 };
 
-/// Bugs that no storm here shows: storms keep records whole, so that no bytes can be torn, and have neither
-/// renewals that are longer than the lease, nor transactions, nor the timetables that the others need.
+/// Bugs that these scenarios cannot expose, because they need torn records, lengthening renewals, transactions or
+/// specific schedules.
 const ONLY_HUNTED: &[Bug] = &[
     Bug::TornRecordTakenAsValid,
     Bug::AcceptanceOutlivesPromise,
@@ -106,13 +106,13 @@ fn every_bug_of_every_mode_has_a_row() {
     assert_eq!(rows, bugs);
 }
 
-/// Every bug of a mode is found, and the seeds that it took are clean without it.
+/// Asserts that every bug of `mode` is found, and that the seeds tried pass without the bug.
 fn found_with_and_not_without(mode: Mode) {
     let mut clean: Vec<(&str, u64)> = Vec::new();
     for row in ROWS.iter().filter(|row| row.mode == mode) {
         let found = (0..row.seeds).find(|seed| (row.run)(Some(row.bug), *seed).is_some());
         let Some(found) = found else { panic!("{} in {} seeds of {}: not found", row.bug, row.seeds, row.storm) };
-        // Storms are shared by several bugs: each seed need be run without a bug only once.
+        // Bugs share scenarios, so each seed needs only one bug-free run.
         let done = clean.iter().filter(|(storm, _)| *storm == row.storm).map(|(_, seeds)| *seeds).max().unwrap_or(0);
         for seed in done..=found {
             let wrong = (row.run)(None, seed);

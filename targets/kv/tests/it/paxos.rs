@@ -15,7 +15,7 @@ use crate::cluster::{
 
 const SEEDS: u64 = 300;
 const STORM_ENDS: Duration = Duration::from_secs(6);
-/// Within this time of a heal everybody agrees again and serves.
+/// The time allowed after healing for all nodes to converge and serve.
 const RECOVERY: Duration = Duration::from_secs(3);
 
 fn config(nodes: u16, seed: u64, reads: Reads) -> Config {
@@ -41,7 +41,7 @@ fn everything() -> Storm {
     Storm { partitions: true, crashes: true, pauses: true, every: Duration::from_millis(150), until: STORM_ENDS }
 }
 
-/// What a seed's world is like; which of four kinds follows from the seed.
+/// Builds one of four cluster configurations, selected by the seed.
 fn world(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
     let milliseconds = Duration::from_millis;
     let (config, settings) = match seed % 4 {
@@ -52,7 +52,7 @@ fn world(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
             let sync = (milliseconds(1), milliseconds(80));
             (config(nodes, seed, reads), Settings { sync, ..Settings::calm(seed, nodes) })
         }
-        // Impatient nodes on a bad network, so that leaders and candidates come thick and fast.
+        // Short timeouts on a lossy network, to cause frequent elections.
         _ => {
             // The lease outlasts the election timeout, so that only the grants make it safe.
             let (heartbeat, election_timeout, lease) = (milliseconds(10), milliseconds(40), milliseconds(150));
@@ -78,7 +78,7 @@ fn world(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
     cluster
 }
 
-/// What a message promises must be on its sender's disk when it is sent.
+/// Checks that a promise or acceptance is durable before it is sent.
 fn said_before_durable(cluster: &Cluster<Paxos>, from: NodeId, message: &Message) -> Option<String> {
     let mut promised = Ballot::default();
     let mut accepted = BTreeMap::new();
@@ -106,7 +106,7 @@ fn said_before_durable(cluster: &Cluster<Paxos>, from: NodeId, message: &Message
     }
 }
 
-/// A run of a seed through a storm and the heal after it, with all that must hold of it.
+/// Runs one seed under random faults, heals the cluster, and asserts safety and recovery.
 fn survive(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
     let mut cluster = world(seed, nodes, reads);
     cluster.storm(everything());

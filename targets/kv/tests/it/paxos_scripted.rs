@@ -1,4 +1,4 @@
-//! Multi-Paxos in situations that are made, not met by chance.
+//! Scripted tests of Multi-Paxos.
 
 use std::time::Duration;
 
@@ -28,10 +28,8 @@ fn stubborn() -> Policy {
     Policy { max_attempts: 1, roam: false, exactly_once: false, attempt_timeout: Duration::from_secs(1), ..patient() }
 }
 
-/// Somebody reads at n1 as fast as can be while n1, the leader, is cut off, its clocks run at
-/// `rate`, and the others go on
-/// and write. With `restarts`, the others are restarted when the cut comes. What is stale, if
-/// anything.
+/// Partitions the leader n1, sets its clock to `rate`, and reads from it continuously while the other nodes accept
+/// writes. With `restarts`, the other nodes restart when the partition begins. Returns a stale read, if any.
 fn read_at_a_deposed_leader(config: Config, rate: f64, restarts: bool) -> Option<String> {
     let mut cluster: Cluster<Paxos> = Cluster::started(config, Settings::calm(7, 3));
     assert!(cluster.call_and_wait(N1, patient(), write("k", "old")).ok().is_some());
@@ -77,7 +75,7 @@ fn a_deposed_leader_gives_no_stale_log_reads_whatever_its_clock() {
 #[test]
 fn a_deposed_leader_gives_no_stale_lease_reads_while_clocks_keep_their_bound() {
     let lease = Config { reads: Reads::Lease, ..Config::new(3, Seed(1)) };
-    // A lease that outlasts the election timeout is safe only by what the followers granted.
+    // A lease longer than the election timeout is safe only because followers honour their grants.
     let long = Config { lease: Duration::from_millis(900), ..lease.clone() };
     for config in [lease, long] {
         for rate in [0.991, 1.0, 1.009] {
@@ -109,7 +107,7 @@ fn a_node_that_was_away_for_long_gets_a_snapshot_in_pieces() {
     let caught_up = |cluster: &Cluster<Paxos>| cluster.status(N3).is_some_and(|status| status.commit_index >= index);
     assert!(cluster.run_until_some(cluster.now + Duration::from_secs(2), caught_up), "{:?}", cluster.status(N3));
     assert_eq!(cluster.status(N3).map(|status| status.digest), Some(digest));
-    // What it took over is on its disk.
+    // The installed snapshot is durable.
     cluster.run_for(Duration::from_secs(1));
     cluster.partition(&[N3]);
     cluster.crash(N3);
@@ -139,7 +137,7 @@ fn a_log_cut_after_any_record_gives_a_prefix_of_what_was_committed() {
         let mut last = 0;
         for cut in 0..=whole.len() {
             cluster.set_disk(node, whole[..cut].to_vec());
-            // The world compares the digest with that of the other nodes at this index.
+            // The test cluster compares the digest with that of the other nodes at this index.
             cluster.start(node);
             let commit = cluster.status(node).map_or(0, |status| status.commit_index);
             assert!(commit >= last, "{node} knows less after {cut} records");
@@ -184,10 +182,10 @@ fn a_deposed_leader_calls_what_it_proposed_unknown_and_the_rest_refused() {
     // Two batches were proposed, of one request each.
     assert_eq!((unknown, failed), (2, 4));
     assert!(cluster.history[reads].failed());
-    assert!(calls.iter().all(|call| cluster.history[*call].completed.is_some()), "somebody still waits");
+    assert!(calls.iter().all(|call| cluster.history[*call].completed.is_some()), "a call is still pending");
 }
 
-/// One node by itself, driven by hand; its disk is instantaneous.
+/// A single, manually driven node with instant syncs.
 struct Alone {
     node: Paxos,
     now: Duration,
@@ -231,7 +229,7 @@ impl Alone {
         self.step(Input::Message { from, message });
     }
 
-    /// Whether it promises n3 this round, now.
+    /// Whether the node promises n3 a ballot in `round`.
     fn promises(&mut self, round: u64) -> bool {
         let ballot = Ballot { round, node: N3 };
         self.hear(N3, Message::Prepare { ballot, commit: 0 });
@@ -376,7 +374,7 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
         Message::Accept { round, .. } => Some(*round),
         _ => None,
     });
-    // The answer takes a while: the lease runs from when the question was sent.
+    // Delay the response. The lease starts when the request was sent.
     leader.now += Duration::from_millis(100);
     let round = round.expect("a new leader announces itself");
     leader.hear(N2, Message::Accepted { ballot, round, through: 0, missing_from: None });
@@ -391,9 +389,9 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
     assert!(!answered_after(Duration::from_millis(180)));
 }
 
-/// A follower answers a snapshot at once, with what it had before, until the new state is on its disk. Once each such
-/// answer brought the snapshot again, and with duplicates there was no end of them: the sorcerer's apprentice of RFC 1123,
-/// section 4.2.3.1.
+/// Until a snapshot is durable, a follower acknowledges it with its old index. Resending the snapshot for each such
+/// acknowledgement would multiply duplicates without bound: the Sorcerer's Apprentice syndrome of RFC 1123, section
+/// 4.2.3.1.
 #[test]
 fn a_snapshot_is_not_sent_again_for_every_answer() {
     let config = Config { snapshot_every: 4, ..Config::new(3, Seed(1)) };
@@ -412,7 +410,7 @@ fn a_snapshot_is_not_sent_again_for_every_answer() {
     };
     assert_eq!(snapshots_after(&mut leader, Some(0)), 1);
     assert_eq!(snapshots_after(&mut leader, None), 1);
-    // It may have been lost.
+    // The snapshot may have been lost, so it is resent after a delay.
     leader.now += config.heartbeat;
     assert_eq!(snapshots_after(&mut leader, None), 2);
 }

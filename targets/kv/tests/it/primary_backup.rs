@@ -1,5 +1,4 @@
-//! The primary-backup mode under faults: what each way of taking over promises, and that the
-//! naive ones break it.
+//! Primary-backup under faults: safe failover strategies keep their guarantees, and naive ones violate them.
 
 use std::time::Duration;
 
@@ -19,12 +18,12 @@ fn config(nodes: u16, failover: Failover, seed: u64) -> Config {
     Config { failover, ..Config::new(nodes, Seed(seed)) }
 }
 
-/// How many nodes there are, the witness included that some settings need.
+/// The node count, including the oracle if there is one.
 fn with_oracle(nodes: u16, failover: Failover) -> u16 {
     nodes + u16::from(failover == Failover::Oracle)
 }
 
-/// Stays with its node.
+/// Makes one attempt on one node.
 fn stubborn() -> Policy {
     Policy { roam: false, max_attempts: 1, ..patient() }
 }
@@ -37,7 +36,7 @@ fn read(key: &str) -> Op {
     Op::Read { key: key.into() }
 }
 
-/// Heals again and again, as an operator would, until the cluster takes a write.
+/// Heals repeatedly until the cluster accepts a write.
 fn recover(cluster: &mut Cluster<PrimaryBackup>, what: &str) {
     let healed = cluster.now;
     for attempt in 0.. {
@@ -52,8 +51,7 @@ fn recover(cluster: &mut Cluster<PrimaryBackup>, what: &str) {
     }
 }
 
-/// Four clients under a storm; then everything is healed, must become available, and every key is
-/// read.
+/// Runs four clients under random faults, heals the cluster, waits for availability and reads every key.
 fn stormy_run(config: Config, settings: Settings, pauses: bool) -> Cluster<PrimaryBackup> {
     let what = format!("seed {}, {config:?}", settings.seed);
     let (seed, nodes) = (settings.seed, settings.nodes);
@@ -74,7 +72,7 @@ fn stormy_run(config: Config, settings: Settings, pauses: bool) -> Cluster<Prima
     cluster
 }
 
-/// How many operations succeeded.
+/// Asserts safety and returns the number of successful operations.
 fn judge(cluster: &Cluster<PrimaryBackup>, what: &str) -> usize {
     assert!(cluster.violations.is_empty(), "{what}: {:?}", cluster.violations);
     if let Err(why) = check_registers(&cluster.history) {
@@ -129,7 +127,7 @@ fn timeout_diverges_in_a_storm_and_recovers() {
     assert!(found >= 10, "only {found} of 40 runs diverged");
 }
 
-/// The primary is alone when it takes a write, and then it is gone.
+/// Writes to a partitioned primary, then fails over. Returns whether the write was acknowledged, and the final value.
 fn a_write_at_a_lonely_primary(replication: Replication) -> (bool, Option<Reply>) {
     let config = Config { replication, ..config(3, Failover::Vote, 5) };
     let mut cluster = Cluster::<PrimaryBackup>::started(config, Settings::calm(5, 3));
@@ -150,7 +148,7 @@ fn async_loses_acknowledged_writes_and_sync_does_not_acknowledge_them() {
     assert_eq!(a_write_at_a_lonely_primary(Replication::Sync), (false, old));
 }
 
-/// A primary whose clock has all but stopped goes on thinking that it was heard just now.
+/// A primary whose clock has nearly stopped never times out its backups.
 #[test]
 fn vote_reads_rely_on_no_clock() {
     let mut cluster = Cluster::<PrimaryBackup>::started(config(3, Failover::Vote, 6), Settings::calm(6, 3));
@@ -176,12 +174,12 @@ fn reads_from_any_node_are_stale() {
     assert!(stale >= 3, "only {stale} of 20 runs had a stale read");
 }
 
-/// The air-traffic-control story: the link between the primary (n1) and its backup (n2) is cut,
-/// and so is one client's way to the primary. Each side is asked to write to the same flight.
+/// The air-traffic-control scenario: the primary (n1) is partitioned from its backup (n2) and from one client. Clients
+/// on both sides write to the same flight.
 struct Story {
-    /// What the client that still reaches n1 got.
+    /// The outcome for the client that still reaches n1.
     at_old: Outcome<Response>,
-    /// What the client that only reaches n2 got.
+    /// The outcome for the client that reaches only n2.
     at_new: Outcome<Response>,
     cluster: Cluster<PrimaryBackup>,
 }
@@ -193,7 +191,7 @@ fn story(nodes: u16, failover: Failover) -> Story {
     assert!(cluster.call_and_wait(NodeId(0), stubborn(), write("flight", "filed")).ok().is_some());
     cluster.partition(&[NodeId(0)]);
     cluster.run_for(millis(3000));
-    // The answer's time is generous: the question is who may answer at all.
+    // Use a long timeout, because the test concerns which node may respond at all.
     let patience = Policy { attempt_timeout: millis(1900), ..stubborn() };
     let ends = |cluster: &mut Cluster<PrimaryBackup>, node, value| {
         let call = cluster.call_and_wait(NodeId(node), patience, write("flight", value));
@@ -288,7 +286,7 @@ fn a_crashed_primary_is_replaced_and_rejoins_as_a_backup() {
         assert!(cluster.call_and_wait(NodeId(0), patient(), write("k", "before")).ok().is_some());
         cluster.crash(NodeId(0));
         let limit = cluster.now + millis(3000);
-        assert!(cluster.run_until_some(limit, |c| c.leader().is_some()), "{failover:?}: nobody took over");
+        assert!(cluster.run_until_some(limit, |c| c.leader().is_some()), "{failover:?}: no node took over");
         assert!(cluster.call_and_wait(NodeId(1), patient(), write("k", "after")).ok().is_some());
         let view = cluster.leader().and_then(|node| cluster.status(node)).map(|status| status.term);
         cluster.start(NodeId(0));

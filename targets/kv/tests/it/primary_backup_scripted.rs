@@ -1,5 +1,4 @@
-//! The rules that keep the primary-backup mode safe, one by one: too rarely decisive for a storm
-//! to find each of them broken.
+//! Scripted tests of primary-backup safety rules that random faults rarely exercise.
 
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ fn start() -> Position {
     Position::default()
 }
 
-/// n2, brought up to date by n1 in view 0 and told that it is active.
+/// n2 as an active, up-to-date backup of n1 in view 0.
 fn in_sync_backup() -> Hand<PrimaryBackup> {
     let mut n2 = node(1, Failover::Fenced);
     n2.message(0, append(0, 1, true, start(), vec![noop(0)], 1));
@@ -109,16 +108,16 @@ fn entries_of_earlier_views_are_not_committed_by_counting() {
 #[test]
 fn a_restarted_backup_does_not_believe_what_its_last_life_was_told() {
     let mut n2 = in_sync_backup();
-    assert_eq!(fences(&n2.pass(LONG, Tick))[..1], [0], "in sync, it has its silent primary shut off");
+    assert_eq!(fences(&n2.pass(LONG, Tick))[..1], [0], "an in-sync backup fences an unresponsive primary");
     let mut n2 = in_sync_backup();
     n2.restart();
     n2.message(0, append(0, 1, true, Position { view: 0, index: 1 }, vec![], 1));
-    assert_eq!(fences(&n2.pass(LONG, Tick)), [0u16; 0], "it may have been shut off and missed something");
+    assert_eq!(fences(&n2.pass(LONG, Tick)), [0u16; 0], "n2 may have missed writes while fenced");
     n2.message(0, append(0, 2, true, Position { view: 0, index: 1 }, vec![], 1));
     assert_eq!(fences(&n2.pass(LONG, Tick))[..1], [0]);
 }
 
-/// n2 has asked for n1 to be shut off, and that has happened.
+/// n2 after it has fenced n1.
 fn candidate_without_its_primary() -> Hand<PrimaryBackup> {
     let mut n2 = in_sync_backup();
     n2.pass(Duration::from_millis(650), Tick);
@@ -163,7 +162,7 @@ fn a_new_primary_waits_for_those_that_rely_on_being_waited_for() {
 fn a_backup_is_admitted_once_it_has_what_was_acknowledged() {
     let mut n1 = node(0, Failover::Fenced);
     for sequence in 1..=5 {
-        assert_eq!(answers(&request(&mut n1, sequence)).len(), 1, "nobody has been admitted yet");
+        assert_eq!(answers(&request(&mut n1, sequence)).len(), 1, "no backup has been admitted yet");
     }
     let told = |n1: &mut Hand<PrimaryBackup>, matched| {
         n1.message(1, Message::Ack { view: 0, life: 1, matched, probe: 0 });
@@ -174,7 +173,7 @@ fn a_backup_is_admitted_once_it_has_what_was_acknowledged() {
     assert_eq!(told(&mut n1, 3), Some(false));
     assert_eq!(told(&mut n1, 6), Some(true));
     assert_eq!(answers(&request(&mut n1, 6)).len(), 0, "from now on n2 is waited for");
-    assert_eq!(fences(&n1.pass(LONG, Tick))[..1], [1], "and shut off if it is silent");
+    assert_eq!(fences(&n1.pass(LONG, Tick))[..1], [1], "n2 is fenced if unresponsive");
     assert_eq!(answers(&n1.input(Input::Fenced { node: NodeId(1) })).len(), 1);
 }
 
@@ -200,14 +199,14 @@ fn what_was_applied_and_is_not_the_primarys_is_forgotten_through_a_snapshot() {
     request(&mut n1, 1);
     n1.pass(LONG, Tick);
     let status = |n1: &Hand<PrimaryBackup>| n1.machine.status(n1.reading());
-    assert_eq!(status(&n1).commit_index, 2, "alone, it goes on");
-    // n2 leads in view 1, and its log parts from n1's behind the first entry.
+    assert_eq!(status(&n1).commit_index, 2, "n1 commits without backups");
+    // n2 leads in view 1, and its log diverges from n1's after the first entry.
     let effects = n1.message(1, append(1, 1, false, start(), vec![noop(0), noop(1)], 2));
     assert_eq!(role(&n1), Role::Backup);
     assert!(sent(&effects).iter().any(|(_, m)| matches!(m, Message::Reject { reset: true, .. })), "{effects:?}");
     assert_eq!(status(&n1).commit_index, 2);
     let mut store = Store::default();
-    store.apply(&Command::Noop).expect("nothing can go wrong with it");
+    store.apply(&Command::Noop).expect("a no-op cannot fail");
     let (bytes, position) = (store.to_bytes(), Position { view: 0, index: 1 });
     n1.message(1, Message::Snapshot { view: 1, position, total: bytes.len() as u64, offset: 0, bytes });
     assert_eq!((status(&n1).commit_index, status(&n1).digest), (1, store.digest()));

@@ -1,5 +1,4 @@
-//! The quorum mode under faults: what its safe settings promise, and that each unsafe setting
-//! breaks exactly that promise.
+//! Quorum mode under faults: safe settings keep their guarantees, and each unsafe setting violates the expected one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +18,7 @@ fn once() -> Policy {
     Policy { exactly_once: false, ..patient() }
 }
 
-/// Stays with its node.
+/// Makes one attempt on one node.
 fn stubborn() -> Policy {
     Policy { roam: false, max_attempts: 1, attempt_timeout: Duration::from_secs(2), ..once() }
 }
@@ -28,7 +27,7 @@ fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// Four clients under a storm, then everything healed; the whole history.
+/// Runs four clients under random faults, then heals the cluster and lets them finish.
 fn stormy_run(config: Config, settings: Settings) -> Cluster<Quorum> {
     let seed = settings.seed;
     let nodes = u64::from(settings.nodes);
@@ -97,23 +96,21 @@ fn quorums_that_do_not_intersect_give_stale_reads() {
     let stale = seeds.clone().filter(|seed| {
         let cluster = stormy_run(Config::new(3, 1, 1, Seed(*seed)), Settings::rough(*seed, 3));
         let found = stale_read(&cluster.history).is_some();
-        assert!(!found || check_registers(&cluster.history).is_err(), "the two judges disagree");
+        assert!(!found || check_registers(&cluster.history).is_err(), "the two checkers disagree");
         found
     });
     let stale = stale.count();
     assert!(stale >= seeds.count() / 4, "a stale read was found in {stale} runs only");
 }
 
-/// A write reaches one replica only; a reader that asks it sees the new value, and the next
-/// reader, that asks the others, doesn't.
+/// Stores a write on one replica only, then reads with a quorum that includes the replica and with one that does not.
 fn read_twice_around_half_a_write(write_back: bool) -> [Option<Value>; 2] {
     let config = Config { write_back, read_repair: false, ..Config::new(3, 2, 2, Seed(1)) };
     let mut cluster = Cluster::<Quorum>::started(config, Settings::calm(1, 3));
     cluster.run_for(millis(50));
     assert!(is_ok(&write(&mut cluster, 0, "k", "old")));
     cluster.run_for(millis(50));
-    // n1's questions about tags are answered, but what it stores reaches nobody: cut its links
-    // once it has its own record of the write.
+    // Let n1's tag query succeed, but partition n1 as soon as it has stored the write locally.
     cluster.call(NodeId(0), stubborn(), Op::Write { key: "k".into(), value: "new".into() });
     let digest = cluster.status(NodeId(0)).map(|s| s.digest);
     let limit = cluster.now + millis(100);
@@ -170,14 +167,14 @@ fn refusals_are_definite_only_where_nothing_can_happen() {
     let cas = Op::Cas { key: "k".into(), from: None, to: "v".into() };
     let call = cluster.call_and_wait(NodeId(0), stubborn(), cas);
     assert!(call.failed(), "{call:?}");
-    // Alone, a node can't even learn a tag: nothing is stored.
+    // An isolated node cannot complete the tag query, so nothing is stored.
     cluster.partition(&[NodeId(0)]);
     assert_eq!(read(&mut cluster, 0, "k"), Err(Some(Refusal::Unavailable)));
     let Outcome::Failed { answer: Some(answer) } = write(&mut cluster, 0, "k", "v") else {
         panic!("the tag query can't have been answered")
     };
     assert_eq!(answer.result, Err(Refusal::Unavailable));
-    // With R = 1 it learns a tag and stores, and nobody knows what comes of it.
+    // With R = 1 the tag query succeeds and the store begins, so the outcome is unknown.
     let mut cluster = Cluster::<Quorum>::started(Config::new(3, 1, 3, Seed(3)), Settings::calm(3, 3));
     cluster.run_for(millis(50));
     cluster.partition(&[NodeId(0)]);
@@ -200,8 +197,7 @@ fn a_scan_merges_replicas_and_pages() {
     assert!(entries.is_sorted_by(|a, b| a.0 < b.0) && entries.iter().all(|(key, _)| key.starts_with("s/")));
 }
 
-/// Acquires, holds for a while (sometimes renewing once), releases, again and again. The token is
-/// taken from the history afterwards, so releases use the last one granted.
+/// Adds clients that each try to acquire the same lock `rounds` times.
 fn lock_calls(cluster: &mut Cluster<Quorum>, clients: u64, rounds: u64, lease: Duration) {
     let acquire = move || Op::Acquire { lock: "l".into(), lease };
     for client in 0..clients {
@@ -214,8 +210,8 @@ fn lock_calls(cluster: &mut Cluster<Quorum>, clients: u64, rounds: u64, lease: D
     }
 }
 
-/// Leases as their holders may count on them: from the grant's answer to a lease after the
-/// question. `Err` says which two overlap or which token didn't grow.
+/// Checks that tokens increase and leases do not overlap. A lease lasts from the response until `lease` after the
+/// request. Returns the number of grants.
 fn check_leases(history: &[Call]) -> Result<usize, String> {
     let mut leases: BTreeMap<LockName, Vec<(Token, Duration, Duration)>> = BTreeMap::new();
     for call in history {
@@ -268,7 +264,7 @@ fn a_lock_is_renewed_and_released() {
     let mut cluster = Cluster::<Quorum>::started(Config::new(3, 2, 2, Seed(5)), Settings::rough(5, 3));
     cluster.run_for(millis(100));
     let lock = || LockName::from("l");
-    // A client of one's own per call is no holder: drive one client through the whole story.
+    // Locks belong to a client, so one client must make all the calls.
     let script: Workload = Box::new(move |n| {
         Some(match n {
             0 => Op::Acquire { lock: lock(), lease: millis(300) },

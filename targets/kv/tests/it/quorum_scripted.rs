@@ -1,4 +1,4 @@
-//! The rules that keep a replica of the quorum mode honest, one by one.
+//! Scripted tests of a quorum replica's safety rules.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn said(effects: &[Effect<Quorum>]) -> Vec<Answer> {
     sent(effects).into_iter().filter_map(answer).collect()
 }
 
-/// Asks and lets the disk finish.
+/// Sends a request, completes the sync and returns the response.
 fn ask(hand: &mut Hand<Quorum>, number: u64, ask: Ask) -> Answer {
     let mut answers = put(hand, number, ask);
     answers.extend(said(&hand.durable()));
@@ -50,7 +50,7 @@ fn nothing_is_said_of_a_value_before_it_is_durable() {
     let tag = Tag { time: 1, round: round(1) };
     let store = Ask::Store { key: "k".into(), tag, value: "v".into() };
     assert_eq!(put(&mut hand, 1, store.clone()), []);
-    assert_eq!(put(&mut hand, 2, Ask::Query { key: "k".into() }), [], "a crash might take it back");
+    assert_eq!(put(&mut hand, 2, Ask::Query { key: "k".into() }), [], "a crash could lose the value");
     assert_eq!(put(&mut hand, 3, Ask::Query { key: "other".into() }), [Answer::Value(None)]);
     assert_eq!(put(&mut hand, 4, store), [], "known, but not durable either");
     let value = Answer::Value(Some((tag, "v".into())));
@@ -75,7 +75,7 @@ fn the_greatest_tag_stays() {
 fn a_token_is_used_once() {
     let mut hand = replica();
     assert_eq!(ask(&mut hand, 1, grant(1, 1)), GRANTED);
-    assert_eq!(ask(&mut hand, 1, grant(1, 1)), GRANTED, "the same question again");
+    assert_eq!(ask(&mut hand, 1, grant(1, 1)), GRANTED, "a duplicate request");
     assert_eq!(ask(&mut hand, 2, grant(2, 2)), REFUSED, "it is held");
     hand.pass(LEASE, Tick);
     assert_eq!(ask(&mut hand, 2, grant(2, 2)), REFUSED, "a late copy of what was refused");
@@ -101,8 +101,8 @@ fn only_the_holder_extends_and_ends_a_lease() {
     hand.pass(Duration::from_millis(300), Tick);
     assert_eq!(ask(&mut hand, 6, grant(8, 2)), REFUSED, "extended");
     assert_eq!(ask(&mut hand, 7, free(7, 1)), GRANTED);
-    assert_eq!(ask(&mut hand, 7, free(7, 1)), GRANTED, "the same question again");
-    assert_eq!(ask(&mut hand, 8, free(7, 1)), REFUSED, "another question");
+    assert_eq!(ask(&mut hand, 7, free(7, 1)), GRANTED, "a duplicate request");
+    assert_eq!(ask(&mut hand, 8, free(7, 1)), REFUSED, "a different request");
     assert_eq!(ask(&mut hand, 9, extend(7, 1)), REFUSED);
     assert_eq!(ask(&mut hand, 10, grant(9, 2)), GRANTED);
     let abandon = |granted| Ask::Abandon { lock: "l".into(), granted };

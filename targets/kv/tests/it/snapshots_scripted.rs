@@ -1,5 +1,5 @@
-//! What a node must not forget when it takes in another's state. A snapshot brings what is committed
-//! up to an index; what the node holds behind that index may have been acknowledged and counted.
+//! Installing a snapshot must preserve later log entries, which may already have been acknowledged and counted towards
+//! a quorum.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::stepper::{Hand, sent};
 
 const LONG: Duration = Duration::from_secs(2);
 
-/// How a test's node goes on behind the snapshot.
+/// The fault, if any, that follows receipt of the snapshot.
 #[derive(Clone, Copy, Debug)]
 enum Then {
-    /// Without an accident.
+    /// No fault.
     Lives,
-    /// Killed before anything that the snapshot changed was durable, and started again.
+    /// Power loss and restart before the snapshot is durable.
     LosesPowerBefore,
-    /// Killed as soon as that was durable, and started again.
+    /// Power loss and restart as soon as the snapshot is durable.
     LosesPowerAfter,
 }
 
@@ -40,15 +40,14 @@ impl Then {
     }
 }
 
-/// The state after so many entries that do nothing.
+/// The state after `index` no-ops.
 fn state(index: u64) -> Store {
     let mut store = Store::default();
     (0..index).for_each(|_| drop(store.apply(&Command::Noop)));
     store
 }
 
-/// n2, with entries of these views on its disk, all of which it has acknowledged and none of which
-/// it knows to be committed. It goes on to be the backup of `primary`, who sends a snapshot.
+/// n2 with acknowledged but uncommitted entries from `views`, after it receives a snapshot from the primary of `view`.
 fn backup(failover: Failover, views: &[u64], view: u64, position: Position) -> Hand<PrimaryBackup> {
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(3, Seed(1)) };
     let mut n2 = Hand::new(config, 1);
@@ -77,7 +76,7 @@ fn backup(failover: Failover, views: &[u64], view: u64, position: Position) -> H
     n2
 }
 
-/// What the last acknowledgement among effects says.
+/// The `matched` index of the last `Ack` in `effects`.
 fn matched(effects: &[Effect<PrimaryBackup>]) -> Option<u64> {
     let acks = sent(effects).into_iter().filter_map(|(_, message)| match message {
         Message::Ack { matched, .. } => Some(matched),
@@ -86,7 +85,7 @@ fn matched(effects: &[Effect<PrimaryBackup>]) -> Option<u64> {
     acks.last()
 }
 
-/// How far n2's log goes, and whether it would vote for n3 with a log that goes as far as `theirs`.
+/// Returns the end of n2's log, and whether n2 would vote for n3 with a log ending at `candidate`.
 fn asked(n2: &mut Hand<PrimaryBackup>, theirs: Position) -> (Position, bool) {
     n2.pass(LONG, Tick);
     let effects = n2.message(2, Message::ViewChange { view: 302, firm: false, position: theirs });
@@ -123,18 +122,18 @@ fn what_stands_behind_a_snapshot_is_compared_before_it_is_acknowledged_again() {
     let mut n2 = backup(Failover::Vote, &[0; 5], 2, snapshot);
     assert_eq!(matched(&n2.durable()), Some(3), "n3 may not have the fourth");
     n2.message(2, append(0, 5, vec![]));
-    assert_eq!(matched(&n2.message(2, append(0, 5, vec![]))), Some(5), "it has, and the fifth");
+    assert_eq!(matched(&n2.message(2, append(0, 5, vec![]))), Some(5), "n3 has the fourth and fifth entries");
 
     let mut n2 = backup(Failover::Vote, &[0; 5], 2, snapshot);
     n2.message(2, append(0, 3, vec![Entry { view: 2, command: Command::Noop }]));
-    assert_eq!(matched(&n2.durable()), Some(4), "it has another fourth");
+    assert_eq!(matched(&n2.durable()), Some(4), "n3 has a different fourth entry");
     let theirs = Position { view: 2, index: 4 };
     assert_eq!(asked(&mut n2, theirs), (theirs, true));
 }
 
 #[test]
 fn a_backup_forgets_what_stands_behind_a_snapshot_that_does_not_join_its_log() {
-    // The cluster has gone on with other entries from the third on, or with more than n2 has.
+    // The cluster's log diverges from the third entry, or is longer than n2's.
     for (views, snapshot) in [
         ([0, 0, 0, 0, 0], Position { view: 2, index: 3 }),
         ([0, 0, 3, 3, 3], Position { view: 5, index: 3 }),
@@ -145,7 +144,7 @@ fn a_backup_forgets_what_stands_behind_a_snapshot_that_does_not_join_its_log() {
             then.happens(&mut n2);
             assert_eq!(asked(&mut n2, snapshot), (snapshot, true), "{views:?}, {then:?}");
         }
-        // Until the snapshot is durable, the log is what it was.
+        // The log is unchanged until the snapshot is durable.
         let mut n2 = backup(Failover::Vote, &views, 5, snapshot);
         n2.power_loss();
         let whole = Position { view: views[4], index: 5 };
@@ -172,7 +171,7 @@ fn an_acceptor_forgets_nothing_that_it_accepted_behind_a_snapshot() {
         let commands = Arc::new(vec![Command::Noop; 5]);
         n2.message(0, paxos::Message::Accept { ballot: ballot(1, 0), round, commit: 0, first: 1, commands });
         n2.durable();
-        // n3 leads now, and sends the state that the first three made.
+        // n3 is now leader and sends a snapshot of the first three entries.
         let bytes = state(3).to_bytes();
         let total = bytes.len() as u64;
         let bytes = Arc::new(bytes);
@@ -187,7 +186,7 @@ fn an_acceptor_forgets_nothing_that_it_accepted_behind_a_snapshot() {
         });
         let fourth_and_fifth = vec![(ballot(1, 0), Command::Noop); 2];
         assert_eq!(accepted, Some((4, fourth_and_fifth)), "{then:?}");
-        // Of the promise that the snapshot's leader had, too, nothing durable is forgotten.
+        // The durable promise also survives the snapshot.
         let late = paxos::Message::Prepare { ballot: ballot(1, 2), commit: 3 };
         let effects = n2.message(2, late);
         assert!(!sent(&effects).iter().any(|(_, m)| matches!(m, paxos::Message::Promise { .. })), "{effects:?}");

@@ -1,4 +1,4 @@
-//! One machine, driven by hand: every input is given by the test, every effect looked at.
+//! Drives a single machine step by step. The test supplies every input and inspects every effect.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use duress_core::seed::{Seed, Stream};
 use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading};
 use rand::RngExt as _;
 
-/// A machine with a disk that is durable when the test says so.
+/// A machine whose syncs complete under the test's control.
 pub(crate) struct Hand<M: Machine> {
     pub machine: M,
     config: M::Config,
@@ -15,7 +15,7 @@ pub(crate) struct Hand<M: Machine> {
     writes: u64,
     /// Everything written.
     records: Vec<M::Record>,
-    /// What of it is durable.
+    /// The durable records.
     synced: Vec<M::Record>,
 }
 
@@ -31,7 +31,7 @@ impl<M: Machine> Hand<M> {
         hand
     }
 
-    /// Another life, with everything written so far on the disk.
+    /// Restarts the node, keeping all writes.
     pub(crate) fn restart(&mut self) -> Vec<Effect<M>> {
         self.machine = M::new(&self.config, self.me);
         self.writes = 0;
@@ -41,7 +41,7 @@ impl<M: Machine> Hand<M> {
         effects
     }
 
-    /// Another life, without what was not durable.
+    /// Restarts the node, losing unsynced writes.
     pub(crate) fn power_loss(&mut self) -> Vec<Effect<M>> {
         self.records.clone_from(&self.synced);
         self.restart()
@@ -67,14 +67,14 @@ impl<M: Machine> Hand<M> {
         self.input(Input::Message { from: NodeId(from), message })
     }
 
-    /// Everything written is on the disk.
+    /// Makes all writes durable.
     pub(crate) fn durable(&mut self) -> Vec<Effect<M>> {
         let through = self.writes;
         self.synced.clone_from(&self.records);
         self.input(Input::Durable { through })
     }
 
-    /// Time passes in small steps, the timer running out at each.
+    /// Advances time in small steps, firing `timer` at each.
     pub(crate) fn pass(&mut self, time: Duration, timer: M::Timer) -> Vec<Effect<M>> {
         let mut all = Vec::new();
         let end = self.now + time;
@@ -101,7 +101,7 @@ pub(crate) fn sent<M: Machine>(effects: &[Effect<M>]) -> Vec<(u16, M::Message)> 
         .collect()
 }
 
-/// The nodes to be shut off among effects.
+/// The nodes that `effects` request to fence.
 pub(crate) fn fences<M: Machine>(effects: &[Effect<M>]) -> Vec<u16> {
     effects.iter().filter_map(|e| if let Effect::Fence { node } = e { Some(node.0) } else { None }).collect()
 }
@@ -117,7 +117,7 @@ pub(crate) fn answers<M: Machine>(effects: &[Effect<M>]) -> Vec<M::Response> {
         .collect()
 }
 
-/// Numbers for hostile messages: small ones, and those at the edges.
+/// Random numbers for fuzzing messages, biased towards small and boundary values.
 pub(crate) struct Numbers(Stream);
 
 impl Numbers {

@@ -1,4 +1,4 @@
-//! What clients ask and are told.
+//! Client requests and responses.
 
 use duress_target_api::client::{Answer, Disposition};
 use duress_target_api::{Asker, NodeId};
@@ -8,26 +8,26 @@ use smol_str::SmolStr;
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Who asks.
+    /// The client and sequence number.
     pub who: Asker,
-    /// Which list; none if it is only asked whether the node serves.
+    /// The list's name, or `None` for a ping.
     pub list: Option<SmolStr>,
-    /// What is appended to it; nothing, if it is read.
+    /// The element to append, or `None` for a read.
     pub element: Option<i64>,
 }
 
 /// An answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Response {
-    /// Who answers.
+    /// The responding node.
     pub node: NodeId,
-    /// The list, of a read; nothing, if the operation has not come back in time.
+    /// The list's contents for a read, or `None` if the operation was not delivered in time.
     pub list: Option<Vec<i64>>,
 }
 
 impl Answer for Response {
     fn disposition(&self) -> Disposition {
-        // It may be carried out yet.
+        // A timed-out operation may still be applied.
         if self.list.is_some() { Disposition::Ok } else { Disposition::Unknown }
     }
 }

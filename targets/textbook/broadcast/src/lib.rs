@@ -1,9 +1,9 @@
-//! Active replication: every operation is sent to all nodes, and each carries out what it receives.
+//! Active replication: every operation is broadcast, and each node applies the operations that it receives.
 //!
-//! All copies stay the same if all receive the same in the same order: total-order broadcast (F. B. Schneider,
-//! "Implementing Fault-Tolerant Services Using the State Machine Approach", 1990). Here one node numbers everything, the
-//! fixed sequencer of X. Défago, A. Schiper and P. Urbán's survey (2004), section 4.1. If each sender's messages only keep
-//! their own order (FIFO), two copies carry out the same operations differently, and never find together again.
+//! Replicas stay identical under total-order broadcast (F. B. Schneider, "Implementing Fault-Tolerant Services Using
+//! the State Machine Approach", 1990). This crate uses the fixed sequencer of X. Défago, A. Schiper and P. Urbán's
+//! survey (2004), section 4.1. With only FIFO order per sender, replicas apply operations in different orders and
+//! diverge permanently.
 
 mod api;
 mod machine;

@@ -1,10 +1,11 @@
-//! The machine.
+//! The broadcast state machine.
 //!
-//! A **stream** is what one node has numbered, from one on. With `order: total` there is one, the sequencer's; with
-//! `order: fifo` each node has its own. Whoever is asked something hands it to the stream's owner, who writes it down and
-//! sends it to all. Everybody carries out a stream in its order, and answers his own clients when theirs have had their turn.
+//! A **stream** is the sequence of entries ordered by one node. With `order: total` only the sequencer has a stream;
+//! with `order: fifo` every node has one. A node forwards each client request to the stream's owner, which logs and
+//! broadcasts it. Nodes apply each stream in order, and respond to their own clients on delivery.
 //!
-//! Who has missed something asks for it. A node that was restarted asks for everything: only owners have a disk.
+//! A node that detects a gap requests retransmission. Only owners persist a stream, so a restarted node refetches all
+//! other streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,56 +19,56 @@ use smol_str::SmolStr;
 
 use crate::{Request, Response};
 
-/// Nodes say what they have carried out whenever they have come so far again.
+/// The number of applied entries between digest reports.
 const TOLD_EVERY: u64 = 32;
 
-/// No more entries are sent at once to who has missed them.
+/// The maximum number of entries in a retransmission.
 const AT_ONCE: usize = 256;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether one node numbers everything.
+    /// Whether a single sequencer orders all operations.
     pub total: bool,
-    /// How long a node waits for something before it asks again.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits before it is told that nobody knows.
+    /// The timeout after which a client gets an indeterminate response.
     pub wait: Duration,
 }
 
-/// What was broadcast: which request, and who has to answer it.
+/// A broadcast request, and the node that must respond to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// The node that was asked.
+    /// The node that received the request.
     pub by: NodeId,
     /// The request.
     pub request: Request,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// To the sequencer: broadcast this.
+    /// Asks the sequencer to broadcast an entry.
     Order(Entry),
-    /// These stand in the sender's stream, the first at this place.
+    /// Consecutive entries of the sender's stream.
     Stream {
-        /// The place of the first, from zero.
+        /// The zero-based index of the first entry.
         from: u64,
         /// The entries.
         entries: Vec<Entry>,
-        /// How many there are in all.
+        /// The total length of the stream.
         length: u64,
     },
-    /// What stands in your stream from this place on?
+    /// Requests the receiver's stream starting at `from`.
     Missing {
-        /// The place.
+        /// The index of the first missing entry.
         from: u64,
     },
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -85,10 +86,10 @@ pub struct Broadcast {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    /// What this node has numbered, and which requests are in it.
+    /// This node's own stream. `sequenced` indexes its requests.
     own: Vec<Entry>,
     numbered: BTreeSet<Asker>,
-    /// How much of each node's stream was carried out, and how much of it there is as far as anybody said.
+    /// For each node's stream, the number of entries applied and the highest known length.
     seen: Vec<(u64, u64)>,
     waiting: Vec<Waiting>,
     lists: BTreeMap<SmolStr, Vec<i64>>,
@@ -172,7 +173,7 @@ impl Broadcast {
         (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
     }
 
-    /// In whose stream this node's requests stand.
+    /// The owner of the stream that carries this node's requests.
     fn owner(&self) -> NodeId {
         if self.config.total { NodeId(0) } else { self.me }
     }
@@ -187,7 +188,7 @@ impl Broadcast {
         if owner != self.me {
             return effects.send(owner, Message::Order(entry));
         }
-        // It may have been asked for more than once.
+        // Ignore duplicate requests.
         if !self.numbered.insert(entry.request.who) {
             return;
         }
@@ -202,7 +203,7 @@ impl Broadcast {
         self.carry_out(self.me, entry, effects);
     }
 
-    /// Does what comes next in a stream.
+    /// Applies the next entry of `owner`'s stream.
     fn carry_out(&mut self, owner: NodeId, Entry { by, request }: Entry, effects: &mut Effects<Self>) {
         self.seen[usize::from(owner.0)].0 += 1;
         let Request { who, list: Some(name), element } = request else { return };
@@ -215,7 +216,7 @@ impl Broadcast {
             None => list.clone(),
         };
         self.done += 1;
-        // Who has done the same in the same order has the same number.
+        // Nodes that applied the same sequence have the same digest.
         self.digest = Seed(self.digest).derive(&name).decide(&[who.client, who.sequence]).bits();
         if self.done.is_multiple_of(TOLD_EVERY) {
             effects.observe(Observation::Committed { index: self.done, digest: self.digest });
@@ -257,7 +258,7 @@ impl Broadcast {
         }
     }
 
-    /// Asks each owner what has come after what is known.
+    /// Polls each stream's owner for new entries.
     fn ask_for_all(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.asked = at;
         for to in self.peers().filter(|node| !self.config.total || *node == self.owner()) {

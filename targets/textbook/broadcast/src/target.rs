@@ -1,4 +1,4 @@
-//! What the machine says of itself as a target.
+//! The `broadcast` target: options, guarantees and client protocol.
 
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
@@ -10,7 +10,7 @@ use crate::{Broadcast, Config, Request, Response};
 /// The target.
 struct Kit;
 
-/// By which a node is asked whether it serves.
+/// The operation used as an availability probe.
 const PING: &str = "ping";
 
 static OPTIONS: &[Opt] = &[

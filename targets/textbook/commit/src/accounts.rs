@@ -1,36 +1,36 @@
-//! The accounts of one node: what they hold, and which transactions have them.
+//! One node's account balances and locks.
 
 use std::collections::BTreeMap;
 
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// A transaction's name: who coordinates it, in which of its lives, and its number there.
+/// A transaction id: the coordinator, its incarnation and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Transaction {
-    /// Who decides.
+    /// The coordinator.
     pub by: NodeId,
     pub(crate) life: u32,
     pub(crate) number: u32,
 }
 
-/// What is done to an account; nothing is only to look.
+/// An update to an account. Adding zero is a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Step {
-    /// Which one.
+    /// The account number.
     pub account: u64,
-    /// What is added.
+    /// The amount to add.
     pub add: i64,
 }
 
-/// Whether a transaction can have its accounts.
+/// The wait-die decision for a transaction's lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
-    /// It can.
+    /// All accounts are unlocked.
     Free,
-    /// Others have some of them, and it may wait.
+    /// An account is locked, and the transaction may wait.
     Wait,
-    /// Others have some of them, and it may not wait.
+    /// An account is locked, and the transaction must abort.
     Never,
 }
 
@@ -42,8 +42,8 @@ pub(crate) struct Accounts {
 }
 
 impl Accounts {
-    /// Whoever goes before all holders may wait for them; nobody else does, so nobody waits in a circle (wait-die:
-    /// Rosenkrantz, Stearns and Lewis, 1978).
+    /// A transaction may wait only if it precedes all lock holders, which prevents deadlock (wait-die: Rosenkrantz,
+    /// Stearns and Lewis, 1978).
     pub(crate) fn way(&self, steps: &[Step], transaction: Transaction) -> Way {
         match steps.iter().filter_map(|step| self.locked.get(&step.account)).min() {
             None => Way::Free,
@@ -52,12 +52,12 @@ impl Accounts {
         }
     }
 
-    /// Keeps the accounts for a transaction.
+    /// Locks the accounts for a transaction.
     pub(crate) fn lock(&mut self, steps: &[Step], transaction: Transaction) {
         self.locked.extend(steps.iter().map(|step| (step.account, transaction)));
     }
 
-    /// Lets go of them, when the steps have been done if they are to be.
+    /// Unlocks the accounts, applying the steps if `commit` is set.
     pub(crate) fn unlock(&mut self, steps: &[Step], commit: bool) {
         for step in steps {
             self.locked.remove(&step.account);
@@ -67,18 +67,18 @@ impl Accounts {
         }
     }
 
-    /// What the accounts of some steps hold.
+    /// The balances of the accounts in `steps`.
     pub(crate) fn held(&self, steps: &[Step]) -> Vec<(u64, i64)> {
         let held = |account| self.balances.get(&account).copied().unwrap_or(0);
         steps.iter().map(|step| (step.account, held(step.account))).collect()
     }
 
-    /// What all accounts hold that ever held something.
+    /// The balances of all accounts ever updated.
     pub(crate) fn balances(&self) -> Vec<(u64, i64)> {
         self.balances.iter().map(|(account, held)| (*account, *held)).collect()
     }
 
-    /// They hold this, and nobody has any of them.
+    /// Restores the balances during recovery, before any locks are taken.
     pub(crate) fn set(&mut self, balances: Vec<(u64, i64)>) {
         self.balances = balances.into_iter().collect();
     }

@@ -1,4 +1,4 @@
-//! What clients ask and are told.
+//! Client requests and responses.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 
 use crate::Step;
 
-/// By which a node is asked whether it serves.
+/// The operation used as an availability probe.
 pub(crate) const PING: &str = "ping";
 
 /// One request.
@@ -18,7 +18,7 @@ pub(crate) const PING: &str = "ping";
 pub struct Request(pub Ask);
 
 impl Request {
-    /// An operation as a request; `None` of what there is not.
+    /// Converts an operation to a request, or returns `None` if it is unsupported.
     pub fn of(op: &Op) -> Option<Request> {
         let number = |name| op.value.get(name).and_then(Value::as_u64);
         Some(Request(match (&op.f, op.value.as_sequence()) {
@@ -33,26 +33,26 @@ impl Request {
     }
 }
 
-/// What can be asked.
+/// The supported operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ask {
-    /// What these accounts hold, all at one moment.
+    /// Reads the balances of these accounts atomically.
     Read(Vec<u64>),
-    /// Money goes from one account to another.
+    /// Transfers money between accounts.
     Transfer {
-        /// It may be overdrawn.
+        /// The source account, which may be overdrawn.
         from: u64,
-        /// Another one.
+        /// The destination account.
         to: u64,
-        /// How much.
+        /// The amount to transfer.
         amount: i64,
     },
-    /// Whether the node is there.
+    /// An availability probe.
     Ping,
 }
 
 impl Ask {
-    /// What is to be done on which node: accounts lie on the node of their number. `None` if it is about none.
+    /// Groups the steps by participant. An account resides on node `account % nodes`. Returns `None` for a ping.
     pub(crate) fn parts(self, nodes: u16) -> Option<BTreeMap<NodeId, Vec<Step>>> {
         let steps = match self {
             Ask::Ping => return None,
@@ -72,14 +72,14 @@ impl Ask {
 /// An answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Response {
-    /// Who answers.
+    /// The responding node.
     pub node: NodeId,
-    /// What the accounts held that were asked for.
+    /// The prior balances of the accounts involved, or the reason for failure.
     pub result: Result<Vec<(u64, i64)>, Refusal>,
 }
 
 impl Response {
-    /// The response as the answer to an operation.
+    /// Converts the response to a reply to `op`.
     pub fn reply(&self, op: &Op) -> Reply {
         let reply = match (&self.result, &op.f) {
             (Ok(held), Function::Read) => {
@@ -96,9 +96,9 @@ impl Response {
 /// Why a request did not succeed. Each is definite: it had no effect and never will.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Another transaction has one of its accounts.
+    /// Another transaction has locked one of the accounts.
     Locked,
-    /// Not everybody concerned has voted in time.
+    /// A participant did not vote in time.
     Unavailable,
 }
 

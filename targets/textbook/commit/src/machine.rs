@@ -1,17 +1,18 @@
-//! The machine. Every node has some of the accounts, takes part in the transactions that touch them, and coordinates those that
-//! its own clients ask for.
+//! Two-phase and three-phase commit. Every node stores some accounts, participates in the transactions on them, and
+//! coordinates its own clients' transactions.
 //!
-//! - **A vote is a promise.** Before a node says yes it has on disk what it is to do, and it keeps the accounts locked until
-//!   it knows the decision, whatever becomes of it.
-//! - **A decision to commit is on disk** before anybody hears of it. What there is no trace of was aborted.
-//! - **What was done is not done again**, though messages come twice and late: a node remembers what it has carried out until
-//!   its coordinator says that everybody knows of it.
-//! - Who is in doubt asks, again and again; who has decided tells, until all have understood.
+//! - **A yes vote is binding.** A participant persists its steps before voting, and holds its locks across restarts
+//!   until it learns the decision.
+//! - **A commit decision is durable** before it is announced. A transaction without a record is presumed aborted.
+//! - **Duplicate and delayed messages are harmless.** A participant retains each outcome until the coordinator reports
+//!   that all participants know it.
+//! - In-doubt participants poll for the decision, and the coordinator retransmits it until all have acknowledged.
 //!
-//! With **three phases** (D. Skeen, "Nonblocking Commit Protocols", 1981) the coordinator first tells everybody that all have
-//! voted yes, and decides when they know. So those who are left can come to an end without it: if one of them knows that much
-//! it is committed, otherwise aborted. A node that was away itself waits for all others, or for one who knows. All of that
-//! rests on silence being death: those on either side of a cut come to an end of their own.
+//! With **three phases** (D. Skeen, "Nonblocking Commit Protocols", 1981), the coordinator sends a pre-commit after
+//! unanimous yes votes, and decides once that is acknowledged. Surviving participants can then terminate without the
+//! coordinator: they commit if any of them has pre-committed, and abort otherwise. A restarted participant waits for
+//! all the others, or for one that knows the outcome. This assumes that a silent node has crashed, so the two sides of
+//! a partition may decide differently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,23 +29,23 @@ use crate::{Ask, Refusal, Request, Response};
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether a node in doubt undoes its part by itself.
+    /// Whether an in-doubt participant aborts unilaterally after a timeout.
     pub unilateral: bool,
-    /// Whether there is a phase between the votes and the decision.
+    /// Whether a pre-commit phase precedes the decision.
     pub three_phases: bool,
-    /// How long a node waits for an answer before it repeats itself.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long votes may take.
+    /// The timeout for collecting votes.
     pub wait: Duration,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// A promise that waits for its decision.
+/// A transaction for which this node has voted yes and awaits the decision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Promise {
     steps: Vec<Step>,
@@ -52,9 +53,9 @@ struct Promise {
     asked: Duration,
     parts: Vec<NodeId>,
     ready: bool,
-    /// Whether it was made in an earlier life: others may have come to an end since.
+    /// Whether the vote predates a restart, in which case the others may have terminated without this node.
     old: bool,
-    /// What others know.
+    /// The states reported by other participants.
     heard: BTreeMap<NodeId, Known>,
 }
 
@@ -63,15 +64,15 @@ struct Promise {
 struct Vote {
     id: RequestId,
     parts: BTreeMap<NodeId, Vec<Step>>,
-    /// Who has said yes, and what the accounts held there.
+    /// The participants that voted yes, with their balances.
     yes: BTreeMap<NodeId, Vec<(u64, i64)>>,
-    /// Who knows that all have, once that is so.
+    /// The participants that acknowledged the pre-commit, once that phase has started.
     ready: Option<BTreeSet<NodeId>>,
     asked: Duration,
     until: Duration,
 }
 
-/// A decision that not everybody knows yet.
+/// A decision that some participants have not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Decision {
     missing: BTreeSet<NodeId>,
@@ -88,15 +89,15 @@ pub struct Commitment {
     number: u32,
     accounts: Accounts,
     promises: BTreeMap<Transaction, Promise>,
-    /// What it has carried out, as far as it might hear of it again.
+    /// The outcomes of finished transactions, retained while duplicates may arrive.
     over: BTreeMap<Transaction, bool>,
-    /// By coordinator: before which everything is settled.
+    /// For each coordinator, the watermark below which all transactions are settled.
     settled: BTreeMap<NodeId, Transaction>,
-    /// What waits for accounts that others have locked: questions to prepare, and who asks.
+    /// `Prepare` messages waiting for locks, with their senders.
     parked: BTreeMap<Transaction, (NodeId, Message)>,
     votes: BTreeMap<Transaction, Vote>,
     committed: BTreeMap<Transaction, Decision>,
-    /// What it was about to decide in an earlier life: who may not know yet how that ended.
+    /// Transactions that were in pre-commit before a restart, with the participants that may not know the outcome.
     deciding: BTreeMap<Transaction, Decision>,
     said: Option<Role>,
 }
@@ -159,7 +160,7 @@ impl Machine for Commitment {
 }
 
 impl Commitment {
-    /// In doubt is who has waited for a decision for longer than one takes.
+    /// A participant is in doubt once it has had to poll for a decision.
     fn role(&self) -> Role {
         let doubts = self.promises.values().any(|promise| promise.asked > promise.since);
         Role::Own(RoleName(if doubts { "in-doubt" } else { "participant" }))
@@ -221,7 +222,7 @@ impl Commitment {
         self.journal.when_durable(Effect::Respond { id, response }, effects);
     }
 
-    /// Says something to a node, which may be this one, once all that it rests on is on disk.
+    /// Sends a message once the log is durable. Messages to this node are handled directly.
     fn tell(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         if to == self.me {
             return self.receive(to, message, at, effects);
@@ -235,14 +236,14 @@ impl Commitment {
         self.promises.insert(transaction, Promise { steps, since: at, asked: at, parts, ready, old, heard });
     }
 
-    /// The first transaction of this node's that somebody may not know of.
+    /// The oldest transaction coordinated here whose outcome a participant may not know.
     fn unsettled(&self) -> Transaction {
         let next = Transaction { by: self.me, life: self.life, number: self.number };
         let open = self.votes.keys().chain(self.committed.keys()).chain(self.deciding.keys()).min();
         open.copied().unwrap_or(next).min(next)
     }
 
-    /// Whether a transaction is over, for this node or for all.
+    /// Advances the settled watermark, and returns whether `transaction` is settled or finished locally.
     fn is_over(&mut self, transaction: Transaction, settled: Transaction) -> bool {
         let known = self.settled.entry(settled.by).or_insert(settled);
         *known = settled.max(*known);
@@ -251,7 +252,7 @@ impl Commitment {
         transaction < known || self.over.contains_key(&transaction)
     }
 
-    /// Does what was decided, and lets go of the accounts.
+    /// Applies the decision and releases the locks.
     fn carry_out(&mut self, transaction: Transaction, commit: bool) {
         self.over.insert(transaction, commit);
         let Some(promise) = self.promises.remove(&transaction) else { return };
@@ -286,7 +287,7 @@ impl Commitment {
                 if !self.config.three_phases {
                     return self.decide(transaction, Ok(()), at, effects);
                 }
-                // Who doesn't answer to this is dead, and will ask when it is back.
+                // A participant that does not acknowledge is presumed crashed, and will poll after it restarts.
                 (vote.ready, vote.asked, vote.until) = (Some(BTreeSet::new()), at, at + self.config.retry_after * 3);
                 let parts: Vec<NodeId> = vote.parts.keys().copied().collect();
                 self.note(Record::Deciding(transaction, parts.clone()), effects);
@@ -318,7 +319,7 @@ impl Commitment {
                         return;
                     }
                     (None, None) => {
-                        // Whoever asks may come to an end by this: it is too late to say yes.
+                        // The sender may abort based on this response, so this node must never vote yes afterwards.
                         self.parked.remove(&transaction);
                         self.over.insert(transaction, false);
                         self.note(Record::Over(transaction, false), effects);
@@ -339,7 +340,7 @@ impl Commitment {
                         self.note(Record::Known(transaction), effects);
                     }
                 }
-                // What it knows itself is no other's word.
+                // This node's own state does not count as a peer's report.
                 let Some(promise) = self.promises.get_mut(&transaction).filter(|_| from != self.me) else { return };
                 promise.heard.insert(from, known);
                 if let Known::Over(commit) = known {
@@ -365,7 +366,8 @@ impl Commitment {
                     }
                 }
             }
-            // While votes are counted nothing is decided; and of what an earlier life began others may know more.
+            // Do not presume abort while votes are being collected, or if participants may have terminated a
+            // transaction from a previous incarnation.
             Message::Outcome { transaction }
                 if self.votes.contains_key(&transaction) || self.deciding.contains_key(&transaction) => {}
             Message::Outcome { transaction } => {
@@ -375,28 +377,28 @@ impl Commitment {
         }
     }
 
-    /// It is known how a transaction ends.
+    /// Applies and logs an outcome, then retries the transactions waiting for locks.
     fn end(&mut self, transaction: Transaction, commit: bool, at: Duration, effects: &mut Effects<Self>) {
         self.carry_out(transaction, commit);
         self.note(Record::Over(transaction, commit), effects);
         self.unpark(at, effects);
     }
 
-    /// How a transaction ends whose coordinator is silent, by what those know who are left.
+    /// The three-phase termination rule: decides from the surviving participants' states.
     fn without_coordinator(&self, promise: &Promise) -> Option<bool> {
         let all = promise.heard.len() + 1 >= promise.parts.len();
         let ready = promise.ready || promise.heard.values().any(|known| *known == Known::Ready);
         (all || !promise.old).then_some(ready)
     }
 
-    /// Accounts are free again: whoever has waited for some may try.
+    /// Retries the `Prepare` messages that are waiting for locks.
     fn unpark(&mut self, at: Duration, effects: &mut Effects<Self>) {
         for (from, message) in std::mem::take(&mut self.parked).into_values() {
             self.receive(from, message, at, effects);
         }
     }
 
-    /// The votes of a transaction are counted, or nobody waits for them any more.
+    /// Decides a transaction after voting has completed or timed out.
     fn decide(
         &mut self,
         transaction: Transaction,
@@ -429,7 +431,7 @@ impl Commitment {
         self.votes.insert(transaction, vote);
         let all: Vec<NodeId> = parts.keys().copied().collect();
         for (to, steps) in parts {
-            // A no from this node itself has decided it.
+            // This node's own no vote may already have aborted the transaction.
             if self.votes.contains_key(&transaction) {
                 let settled = self.unsettled();
                 self.tell(to, Message::Prepare { transaction, steps, settled, parts: all.clone() }, at, effects);

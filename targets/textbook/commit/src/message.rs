@@ -5,62 +5,63 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::{Step, Transaction};
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the fields are what the line above each says")]
+#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Message {
-    /// Can you do these? Everything before `settled` is known to all; `parts` are asked.
+    /// Requests a vote on `steps`. `parts` lists the participants. All outcomes before `settled` are known to their
+    /// participants.
     Prepare { transaction: Transaction, steps: Vec<Step>, settled: Transaction, parts: Vec<NodeId> },
-    /// Yes, and these accounts held so much before; they are locked until the decision.
+    /// A yes vote with the prior balances. The accounts stay locked until the decision.
     Yes { transaction: Transaction, held: Vec<(u64, i64)> },
-    /// No: another transaction has one of them.
+    /// A no vote, because another transaction holds a lock.
     No { transaction: Transaction },
-    /// It is decided.
+    /// The coordinator's decision.
     Decide { transaction: Transaction, commit: bool },
-    /// That was carried out.
+    /// Acknowledges `Decide`.
     Done { transaction: Transaction },
-    /// What was decided?
+    /// Asks the coordinator for the decision.
     Outcome { transaction: Transaction },
-    /// Of three phases the second: all have said yes.
+    /// The pre-commit of three-phase commit: all participants voted yes.
     Ready { transaction: Transaction },
-    /// So I know.
+    /// Acknowledges `Ready`.
     IsReady { transaction: Transaction },
-    /// To another who takes part: what do you know of it?
+    /// Asks a participant for its state.
     State { transaction: Transaction },
-    /// That.
+    /// The response to `State`.
     Stands { transaction: Transaction, known: Known },
 }
 
-/// What somebody knows of a transaction in which he takes part.
+/// A participant's state in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Known {
-    /// That he has said yes.
+    /// Voted yes.
     Promised,
-    /// That all have.
+    /// Received the pre-commit.
     Ready,
-    /// What was decided.
+    /// Committed (true) or aborted (false).
     Over(bool),
 }
 
-/// What is on disk.
+/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// The node was started, so often by now.
+    /// The node started this incarnation.
     Began(u32),
-    /// What the accounts held when the log was written anew.
+    /// The balances at the last compaction.
     Balances(Vec<(u64, i64)>),
-    /// This node has promised to do these, as one of those who take part.
+    /// This node voted yes on these steps, with these participants.
     Voted(Transaction, Vec<Step>, Vec<NodeId>),
-    /// It knows that all have.
+    /// This node received the pre-commit.
     Ready(Transaction),
-    /// It knows what was decided, and has done it.
+    /// This node applied the decision.
     Over(Transaction, bool),
-    /// A coordinator has said that everybody knows of all its transactions before this one.
+    /// The coordinator reported that all its earlier transactions are settled.
     Settled(Transaction),
-    /// This node has decided to commit, and these are to hear of it.
+    /// This node decided to commit and must notify these participants.
     Committed(Transaction, Vec<NodeId>),
-    /// This node is about to decide, and has told these that all have said yes.
+    /// This node sent the pre-commit to these participants.
     Deciding(Transaction, Vec<NodeId>),
-    /// All of them know what was decided.
+    /// All participants know the decision.
     Known(Transaction),
 }

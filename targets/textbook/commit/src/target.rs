@@ -1,4 +1,4 @@
-//! What the machine says of itself as a target.
+//! The `two-phase-commit` target: options, guarantees and client protocol.
 
 use duress_core::history::Op;
 use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};

@@ -1,4 +1,4 @@
-//! What clients ask and are told.
+//! Client requests and responses.
 
 use duress_core::history::{Op, Value};
 use duress_core::plugin::{Facts, Opts, Problem};
@@ -7,32 +7,31 @@ use duress_target_api::{NodeId, Observation, Reply};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// The name of the operation that proposes a value for a thing, and gives back which one was decided on; nothing if
-/// that is what was decided.
+/// The operation that proposes a value for a consensus instance and returns the decision, which may be nil.
 pub const PROPOSE: &str = "propose";
 
-/// By which a node is asked whether it serves.
+/// The operation used as an availability probe.
 const PING: &str = "ping";
 
-/// What is decided about.
+/// The name of a consensus instance.
 pub type Thing = SmolStr;
 
-/// What can be asked.
+/// A client request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Request {
-    /// What is decided on, if not this?
+    /// Proposes a value and waits for the decision.
     Propose {
-        /// About what.
+        /// The consensus instance.
         thing: Thing,
         /// The proposal.
         value: i64,
     },
-    /// Whether the node takes part.
+    /// An availability probe.
     Ping,
 }
 
 impl Request {
-    /// An operation as a request; `None` of what there is not.
+    /// Converts an operation to a request, or returns `None` if it is unsupported.
     pub fn of(op: &Op) -> Option<Request> {
         match op.name() {
             PROPOSE => Some(Request::Propose { thing: op.key_text()?.clone(), value: op.value.as_int()? }),
@@ -42,7 +41,7 @@ impl Request {
     }
 }
 
-/// A node states that it has come to a decision, in so many rounds.
+/// The observation that a node decided after `rounds` rounds.
 pub(crate) fn decided_in(rounds: u32) -> Observation {
     Observation::Fact { what: SmolStr::new_static("decides-in-rounds"), value: i64::from(rounds).into() }
 }
@@ -50,18 +49,18 @@ pub(crate) fn decided_in(rounds: u32) -> Observation {
 /// An answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Response {
-    /// Who answers.
+    /// The responding node.
     pub node: NodeId,
-    /// What was decided on; or why nothing is known.
+    /// The decision, or the reason that there is none.
     pub result: Result<Option<i64>, Refusal>,
 }
 
 /// Why a request did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Nothing was decided in time. The proposal may be decided on yet.
+    /// The request timed out. The proposal may still be chosen.
     Undecided,
-    /// This node serves nobody.
+    /// This node does not serve clients.
     Unavailable,
 }
 
@@ -76,7 +75,7 @@ impl Answer for Response {
 }
 
 impl Response {
-    /// The response as the answer to an operation.
+    /// Converts the response to a reply to `op`.
     pub fn reply(&self, op: &Op) -> Reply {
         let reply = match self.result {
             Ok(Some(value)) if op.name() == PROPOSE => Reply::ok(value),
@@ -91,14 +90,14 @@ impl Response {
     }
 }
 
-/// Whose turn it is to propose something for a thing: each node is the first for some, and then one follows the other.
+/// The leader of an instance in a given turn. The first leader depends on the instance, and leadership then rotates.
 pub(crate) fn in_turn(thing: &Thing, turn: u32, nodes: u16) -> NodeId {
     let digits = thing.bytes().filter(u8::is_ascii_digit);
     let number = digits.fold(0u64, |n, digit| (n * 10 + u64::from(digit - b'0')) % 1_000_000);
     NodeId(((number + u64::from(turn)) % u64::from(nodes)) as u16)
 }
 
-/// How many nodes there are, and how many of them lie.
+/// Validates and returns the numbers of nodes and traitors.
 pub(crate) fn with_traitors(options: &Opts) -> Result<(u16, u16), Problem> {
     let [nodes, traitors] = ["nodes", "traitors"].map(|name| options.integer(name) as u16);
     if traitors < nodes {
@@ -108,10 +107,10 @@ pub(crate) fn with_traitors(options: &Opts) -> Result<(u16, u16), Problem> {
     Err(Problem::new(&["traitors", "nodes"], message).suggest("have fewer traitors than nodes"))
 }
 
-/// What all of these services say of themselves.
+/// The facts shared by all consensus targets.
 pub(crate) fn facts(options: &Opts) -> Facts {
     Facts {
-        // Whoever asks again proposes the same, and is told the same.
+        // Proposals are idempotent: a retry gets the same decision.
         exactly_once: true,
         attempt_timeout: options.duration("attempt_timeout"),
         probe: PING,

@@ -1,14 +1,14 @@
-//! Agreement as it is taught: several clients propose values for one thing, and whoever asks is told the same one.
+//! Textbook consensus algorithms: clients propose values for an instance, and all receive the same decision.
 //!
-//! | target | how | it stands | it needs |
+//! | target | algorithm | tolerates | requires |
 //! |---|---|---|---|
-//! | [`synod`] | single-decree Paxos, its roles on nodes of their own | any delay, loss and crash | a majority of acceptors, a learner, a proposer |
-//! | [`ben_or`] | rounds of votes, and a coin where they are split | the same, but for lasting losses | a majority; and luck, which comes soon |
-//! | [`generals`] | orders that are passed on, with or without signatures | liars | rounds whose length everybody keeps |
-//! | [`pbft`] | a quorum is told the same, and a quorum knows it; who leads badly is replaced | liars, any delay, loss and crash | more than two thirds that are loyal and there |
-//! | [`two_generals`] | acknowledgements of acknowledgements | nothing: a lost message is enough | – |
+//! | [`synod`] | single-decree Paxos, one role per node | delay, loss, crashes | a majority of acceptors, a learner, a proposer |
+//! | [`ben_or`] | voting rounds with random tie-breaking | delay, transient loss, crashes | a majority; terminates with probability 1 |
+//! | [`generals`] | relayed orders, signed or unsigned | Byzantine nodes | synchronous rounds |
+//! | [`pbft`] | prepare and commit quorums, view changes | Byzantine nodes, delay, loss, crashes | over two thirds correct and reachable |
+//! | [`two_generals`] | a chain of acknowledgements | nothing: one lost message breaks agreement | – |
 //!
-//! Clients ask all of them in the same words, as the workload `consensus` does: [`api`].
+//! All share the client [`api`], which the `consensus` workload uses.
 
 pub mod api;
 pub mod ben_or;

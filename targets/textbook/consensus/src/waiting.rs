@@ -1,4 +1,4 @@
-//! Clients who wait for a decision.
+//! Client requests waiting for a decision.
 
 use std::time::Duration;
 
@@ -6,22 +6,22 @@ use duress_target_api::RequestId;
 
 use crate::api::Thing;
 
-/// In the order in which they asked.
+/// Waiting requests in arrival order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Waiting(Vec<(RequestId, Thing, Duration)>);
 
 impl Waiting {
-    /// Somebody wants to know what was decided about a thing, until then.
+    /// Adds a request that waits for the decision of `instance` until `deadline`.
     pub(crate) fn add(&mut self, id: RequestId, thing: &Thing, until: Duration) {
         self.0.push((id, thing.clone(), until));
     }
 
-    /// Takes those who want to know of a thing.
+    /// Removes and returns the requests for `instance`.
     pub(crate) fn of(&mut self, thing: &Thing) -> Vec<RequestId> {
         self.take(|(_, other, _)| other == thing)
     }
 
-    /// Takes those who have waited long enough.
+    /// Removes and returns the expired requests.
     pub(crate) fn over(&mut self, at: Duration) -> Vec<RequestId> {
         self.take(|(.., until)| *until <= at)
     }

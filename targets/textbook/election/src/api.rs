@@ -1,4 +1,4 @@
-//! What clients ask and are told.
+//! Client requests and responses.
 
 use duress_target_api::NodeId;
 use duress_target_api::client::{Answer, Disposition};
@@ -8,32 +8,32 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request(pub Ask);
 
-/// What can be asked.
+/// The supported operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ask {
-    /// A number that nobody else is given. Only who leads has some.
+    /// Generates a unique number. Only the leader serves this.
     Number,
-    /// Whether the node knows who leads.
+    /// Succeeds if the node knows a leader.
     Ping,
 }
 
 /// An answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Response {
-    /// Who answers.
+    /// The responding node.
     pub node: NodeId,
-    /// In which term.
+    /// The responding node's term.
     pub term: u64,
-    /// The number, or nothing; or why there is none.
+    /// The generated number (`None` for a ping), or the reason for failure.
     pub result: Result<Option<u64>, Refusal>,
 }
 
 /// Why a request did not succeed. Each is definite: it had no effect and never will.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Another node leads, if it is known which.
+    /// This node is not the leader. Carries the leader, if known.
     Elsewhere(Option<NodeId>),
-    /// It leads, or thinks so, and a majority didn't say so in time.
+    /// A majority did not confirm this node's leadership in time.
     Unconfirmed,
 }
 

@@ -1,5 +1,5 @@
-//! The machine. What is common to both algorithms: terms, votes, the leader's heartbeats, numbers. What differs is how a node
-//! that hears nothing of the leader becomes a candidate for the next term: [`Election::stand`], and what it is answered.
+//! The election state machine. Both algorithms share terms, votes, heartbeats and number generation. They differ in how
+//! a node becomes the next term's candidate after a leader timeout: see [`Election::stand`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,27 +11,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ask, Refusal, Request, Response};
 
-/// A number is that of its term, and how many came before it there.
+/// A generated number has the term in its high bits and a per-term counter in this many low bits.
 const NUMBERS: u32 = 32;
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How the leader is chosen.
+    /// The election algorithm.
     pub by: By,
-    /// Who comes after each node on the ring. If empty, numbers fall along it, which is the worst case.
+    /// Each node's successor on the ring. If empty, ids descend along the ring, which is the worst case.
     pub ring: Vec<NodeId>,
-    /// Whether it needs a majority.
+    /// Whether a leader needs a majority.
     pub votes: bool,
-    /// Who is silent for so long is taken for dead.
+    /// The silence after which a node is presumed dead.
     pub timeout: Duration,
-    /// How long a majority may take to confirm a number's leader.
+    /// The timeout for a majority to confirm leadership for a request.
     pub wait: Duration,
 }
 
-/// How a leader is chosen.
+/// The election algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum By {
     /// Garcia-Molina's bully algorithm.
@@ -40,36 +40,36 @@ pub enum By {
     Ring,
 }
 
-/// What nodes say to each other. Each says the highest term that its sender has heard of.
-#[expect(missing_docs, reason = "the fields are what the line above each says")]
+/// A message between nodes. `term` is the highest term known to the sender.
+#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Is anybody there who goes before me?
+    /// The bully algorithm's challenge to nodes with higher ids.
     Election { term: u64 },
-    /// Yes; or: you are behind the times.
+    /// Responds to a challenge, or rejects a stale term.
     Answer { term: u64 },
-    /// The highest number so far, on its way round the ring.
+    /// The highest id so far, circulating on the ring.
     Candidate { node: NodeId, term: u64, hops: u16 },
-    /// That was received.
+    /// Acknowledges `Candidate`.
     Got,
-    /// May I lead in this term?
+    /// Requests a vote for this term.
     Vote { term: u64 },
-    /// You may.
+    /// Grants a vote.
     Voted { term: u64 },
-    /// I lead; and how often I have said so.
+    /// The leader's heartbeat, numbered by `round`.
     Leads { term: u64, round: u64 },
-    /// I know.
+    /// Acknowledges a heartbeat.
     Heard { term: u64, round: u64 },
 }
 
-/// What is on disk: the highest term that this node has led in, or granted to another.
+/// The highest term in which this node has led or voted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// The term.
     pub term: u64,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -78,12 +78,12 @@ enum Part {
     Following {
         leader: Option<NodeId>,
     },
-    /// It wants to know whether it is the one; `above`: somebody is who goes before it.
+    /// Running the election algorithm. `outranked` is set once a node with a higher id responds.
     Standing {
         since: Duration,
         above: bool,
     },
-    /// It is, and asks for votes.
+    /// Chosen by the algorithm, and collecting votes.
     Asking {
         since: Duration,
         votes: BTreeSet<NodeId>,
@@ -95,7 +95,7 @@ enum Part {
     },
 }
 
-/// A candidate's number that this node has passed on and nobody has received yet.
+/// A forwarded `Candidate` message awaiting acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Passing {
     message: Message,
@@ -103,7 +103,7 @@ struct Passing {
     at: Duration,
 }
 
-/// A number that waits for a majority to know of its round.
+/// A request waiting for a majority to acknowledge its round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiting {
     id: RequestId,
@@ -117,12 +117,12 @@ pub struct Election {
     config: Config,
     me: NodeId,
     journal: ShortJournal<Self>,
-    /// The highest term that it has heard of.
+    /// The highest known term.
     term: u64,
-    /// The highest that it has led in, or granted.
+    /// The highest term in which this node has led or voted.
     granted: u64,
     part: Part,
-    /// When it last heard of a leader.
+    /// The time of the last message from a leader.
     heard: Duration,
     passing: Option<Passing>,
     waiting: VecDeque<Waiting>,
@@ -207,7 +207,7 @@ impl Election {
         (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
     }
 
-    /// The next one on the ring.
+    /// The successor of `node` on the ring.
     fn after(&self, node: NodeId) -> NodeId {
         let falling = || NodeId(node.0.checked_sub(1).unwrap_or(self.config.nodes - 1));
         self.config.ring.get(usize::from(node.0)).copied().unwrap_or_else(falling)
@@ -222,7 +222,7 @@ impl Election {
         self.journal.when_durable(Effect::Respond { id, response }, effects);
     }
 
-    /// Says something once all that it rests on is on disk.
+    /// Sends a message once the log is durable.
     fn tell(&mut self, to: NodeId, message: Message, effects: &mut Effects<Self>) {
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
@@ -232,7 +232,7 @@ impl Election {
         self.journal.note(Record { term }, || vec![Record { term }], effects);
     }
 
-    /// Somebody has heard of this term. Who leads in an earlier one, or wants to, is late.
+    /// Adopts a higher term, stepping down if this node is leading or collecting votes.
     fn hear(&mut self, term: u64, at: Duration, effects: &mut Effects<Self>) {
         if term > self.term {
             self.term = term;
@@ -250,7 +250,7 @@ impl Election {
         }
     }
 
-    /// Wants to know whether it is the one who is to lead.
+    /// Starts the election algorithm.
     fn stand(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.part = Part::Standing { since: at, above: false };
         let (me, term) = (self.me, self.term);
@@ -265,7 +265,7 @@ impl Election {
 
     fn pass(&mut self, message: Message, to: NodeId, at: Duration, effects: &mut Effects<Self>) {
         let number = |message| if let Message::Candidate { node, .. } = message { Some(node) } else { None };
-        // After a higher one a lower one need not go: it would get no further, and push the other aside.
+        // Drop a lower id while a higher one is in flight. It cannot win, and would displace the higher one's retries.
         if self.passing.is_some_and(|passing| number(passing.message) > number(message)) {
             return;
         }
@@ -274,14 +274,14 @@ impl Election {
             self.passing = Some(Passing { message, to, at });
             return;
         }
-        // Nobody else is there.
+        // No other node is reachable.
         self.passing = None;
         if matches!(message, Message::Candidate { node, .. } if node == to) {
             self.chosen(at, effects);
         }
     }
 
-    /// It is the one.
+    /// Starts a new term after winning the election algorithm.
     fn chosen(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.grant(self.term.max(self.granted) + 1, effects);
         if !self.config.votes {
@@ -295,7 +295,7 @@ impl Election {
     fn lead(&mut self, effects: &mut Effects<Self>) {
         self.part = Part::Leading { next: 0, round: 1, heard: BTreeMap::new() };
         let (me, bully) = (self.me, self.config.by == By::Bully);
-        // To those who would have gone before it, it is as if they were dead.
+        // The bully algorithm presumes that all nodes with higher ids are dead.
         let told: Vec<NodeId> = self.peers().filter(|node| !bully || *node < me).collect();
         told.into_iter().for_each(|to| self.tell(to, Message::Leads { term: self.term, round: 1 }, effects));
     }
@@ -355,7 +355,7 @@ impl Election {
                 match self.part {
                     Part::Following { .. } if goes_before => return self.stand(at, effects),
                     Part::Standing { .. } | Part::Asking { .. } if goes_before => return,
-                    // Both were elected in one term; one of them is enough.
+                    // Both nodes were elected in the same term. The higher id stays leader.
                     Part::Leading { .. } if from < self.me => return,
                     Part::Following { leader } if leader == Some(from) => self.heard = at,
                     _ => self.follow(Some(from), at, effects),
@@ -376,7 +376,7 @@ impl Election {
         }
     }
 
-    /// Somebody who doesn't go before this node wants to lead.
+    /// Handles the candidacy of a node with a lower id.
     fn asked_for(&mut self, who: NodeId, at: Duration, effects: &mut Effects<Self>) {
         match self.part {
             Part::Following { .. } => self.stand(at, effects),
@@ -395,7 +395,7 @@ impl Election {
             Part::Standing { since, above: false } if self.config.by == By::Bully && at > *since + timeout => {
                 self.chosen(at, effects);
             }
-            // Whoever went before it has been gone since, or a message was lost.
+            // The higher candidate has failed, or a message was lost.
             Part::Standing { since, .. } if at > *since + timeout * 3 => self.stand(at, effects),
             Part::Asking { since, .. } if at > *since + timeout => self.stand(at, effects),
             Part::Leading { round, .. } => {
@@ -430,7 +430,7 @@ impl Election {
         self.respond(id, result, effects);
     }
 
-    /// Hands out what may be handed out: with votes, only what a majority was told of after it was asked for.
+    /// Serves waiting requests. With `votes`, a majority must first acknowledge a round started after the request.
     fn hand_out(&mut self, effects: &mut Effects<Self>) {
         let others = self.majority() - 1;
         let Part::Leading { next, heard, .. } = &mut self.part else { return };

@@ -1,4 +1,4 @@
-//! What the machine says of itself as a target.
+//! The `election` target: options, guarantees and client protocol.
 
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Facts, Group, Opt, Opts, Problem, Rule, Target};
@@ -12,10 +12,10 @@ use crate::{Ask, By, Config, Election, Request, Response};
 /// The target.
 struct Kit;
 
-/// By which a node is asked whether it serves.
+/// The operation used as an availability probe.
 const PING: &str = "ping";
 
-/// Each asks each before it.
+/// The bully algorithm sends a quadratic number of messages, which limits the cluster size.
 const MOST_BULLIES: u16 = 128;
 
 static OPTIONS: &[Opt] = &[
@@ -96,7 +96,7 @@ impl Target for Kit {
     }
 }
 
-/// Who comes after each of so many nodes on a ring that is drawn from a seed.
+/// Returns each node's successor on a random ring.
 pub fn random_ring(nodes: u16, seed: Seed) -> Vec<NodeId> {
     let ring = shuffled(seed.derive("ring"), &[], nodes.into());
     let mut after = vec![NodeId(0); ring.len()];

@@ -1,12 +1,12 @@
-//! A failure detector: every node says again and again that it is there, and suspects whoever doesn't.
+//! A heartbeat failure detector: every node suspects the peers whose heartbeats time out.
 //!
-//! T. D. Chandra and S. Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems" (1996), have two measures.
-//! *Complete* is a detector by which everybody who is dead is suspected in the end: this one always is. *Accurate* is one by
-//! which nobody else is: that takes messages and nodes that are never late. A long `timeout` makes fewer mistakes and finds out
-//! later. One that `learns` gives whom it wronged more time, so that it makes a few mistakes and then no more, if lateness has
-//! any bound.
+//! T. D. Chandra and S. Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems" (1996), define two
+//! properties. *Completeness*, that every crashed node is eventually suspected, always holds here. *Accuracy*, that no
+//! live node is suspected, requires timely messages and nodes. A longer `timeout` trades slower detection for fewer
+//! false suspicions. With `learns`, each false suspicion increases that peer's timeout, so the detector is eventually
+//! accurate if delays are bounded.
 //!
-//! Clients ask it whom it suspects, as the workload `suspicions` does.
+//! The `suspicions` workload queries each node's suspects.
 
 mod machine;
 mod target;

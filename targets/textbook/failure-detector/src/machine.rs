@@ -1,4 +1,4 @@
-//! The machine.
+//! The failure detector's state machine.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,39 +9,39 @@ use duress_target_api::{
 };
 use serde::{Deserialize, Serialize};
 
-/// By which a node is asked whom it suspects.
+/// The operation that lists a node's suspects.
 pub(crate) const SUSPECTS: &str = "suspects";
 
-/// By which it is asked whether it serves.
+/// The operation used as an availability probe.
 pub(crate) const PING: &str = "ping";
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How often each says that it is there.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// Who is silent for longer is suspected.
+    /// The silence after which a peer is suspected.
     pub timeout: Duration,
-    /// Whether whoever was suspected and is there has more time from then on.
+    /// Whether a false suspicion increases the peer's timeout.
     pub learns: bool,
 }
 
-/// I am.
+/// A heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Here;
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// What a node knows of another.
+/// The detector's state for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Other {
-    /// When it was last heard.
+    /// The time of the last heartbeat.
     heard: Duration,
-    /// For how long it may be silent.
+    /// The peer's current timeout.
     patience: Duration,
     suspected: bool,
 }
@@ -115,18 +115,18 @@ impl Detector {
         effects.set_timer(Tick, self.config.heartbeat);
     }
 
-    /// The names of those who are suspected.
+    /// The names of the suspected nodes.
     fn suspects(&self) -> Value {
         let suspected = self.others.iter().filter(|(_, other)| other.suspected);
         Value::Vector(suspected.map(|(node, _)| Value::from(node.to_string().as_str())).collect())
     }
 
-    /// Notes for the history whom this node suspects now.
+    /// Records the current suspects in the history.
     fn say(&self, effects: &mut Effects<Self>) {
         effects.observe(Observation::Fact { what: SUSPECTS.into(), value: self.suspects() });
     }
 
-    /// Looks who has been silent for too long. A node that stood still itself has heard nobody, which says nothing of them.
+    /// Suspects the peers that have timed out. Silence during this node's own pause is not counted.
     fn look(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let stood_still = at.saturating_sub(self.ticked) > self.config.heartbeat * 2;
         self.ticked = at;

@@ -1,4 +1,4 @@
-//! What clients ask and are told.
+//! Client requests and responses.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use duress_target_api::{Asker, NodeId, Reply};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// The name of the operation by which a node is asked whether it serves.
+/// The operation used as an availability probe.
 pub const PING: &str = "ping";
 
-/// What all of these services say of themselves.
+/// The facts shared by all mutual-exclusion targets.
 pub(crate) fn facts(options: &Opts) -> Facts {
     Facts {
         sticky: true,
@@ -26,11 +26,10 @@ pub(crate) fn facts(options: &Opts) -> Facts {
     }
 }
 
-/// By how many parts per million the rates of two clocks may differ where leases are relied on.
+/// The maximum rate difference between two clocks that leases tolerate, in parts per million.
 pub const DRIFT_PPM: u32 = 1_000;
 
-/// How long a lease surely lasts by its client's clock, told by another one: whatever their rates differ, and whatever
-/// one leaps when it is set right.
+/// Pads a lease for clock drift and small clock steps, so that it expires on the client before it does on the node.
 pub(crate) fn surely(lease: Duration) -> Duration {
     lease + lease / (1_000_000 / DRIFT_PPM / 10) + Duration::from_millis(50)
 }
@@ -38,71 +37,71 @@ pub(crate) fn surely(lease: Duration) -> Duration {
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Who asks.
+    /// The client and sequence number.
     pub who: Asker,
-    /// What is asked.
+    /// The operation.
     pub ask: Ask,
 }
 
-/// What can be asked.
+/// The supported operations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ask {
-    /// The critical section, under any name: there is one. Refused at once where it is known that somebody is inside;
-    /// waits otherwise.
+    /// Enters the single critical section, regardless of the lock name. Fails immediately if the section is known to be
+    /// held, and waits otherwise.
     Acquire {
-        /// What the client calls it.
+        /// The client's name for the lock.
         lock: SmolStr,
-        /// How long it is held unless renewed.
+        /// The lease duration.
         lease: Duration,
     },
-    /// To hold it for so long from now.
+    /// Extends the lease to `lease` from now.
     Renew {
-        /// What the client calls it.
+        /// The client's name for the lock.
         lock: SmolStr,
-        /// From the acquisition.
+        /// The token returned by `Acquire`.
         token: u64,
         /// The new lease.
         lease: Duration,
     },
-    /// To give it back.
+    /// Leaves the critical section.
     Release {
-        /// What the client calls it.
+        /// The client's name for the lock.
         lock: SmolStr,
-        /// From the acquisition.
+        /// The token returned by `Acquire`.
         token: u64,
     },
-    /// Whether the node takes part.
+    /// An availability probe.
     Ping,
 }
 
 /// An answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Response {
-    /// Who answers.
+    /// The responding node.
     pub node: NodeId,
-    /// What it says.
+    /// The operation's result.
     pub result: Result<Granted, Refusal>,
 }
 
-/// What a successful request gives back.
+/// The result of a successful request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Granted {
-    /// The section, with this token number.
+    /// The lock was acquired with this fencing token.
     Token(u64),
-    /// Nothing.
+    /// The request succeeded and has no result.
     Done,
 }
 
 /// Why a request did not succeed. Each is definite: it had no effect and never will.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Somebody else holds the section.
+    /// Another client holds the lock.
     LockHeld,
-    /// The asker doesn't hold it, or not any more.
+    /// The client does not hold the lock.
     NotHolder,
-    /// Another node has to be asked; perhaps this one.
+    /// The client must retry on another node, given if known.
     Elsewhere(Option<NodeId>),
-    /// It was not its turn in time.
+    /// The request timed out waiting for the lock.
     Unavailable,
 }
 
@@ -129,7 +128,7 @@ impl Answer for Response {
     }
 }
 
-/// What is asked by an operation. `None` of what there is not.
+/// Parses an operation, or returns `None` if it is unsupported.
 fn asked(op: &Op) -> Option<Ask> {
     let number = |name| op.value.get(name).and_then(Value::as_u64);
     let lease = || number("lease-ms").map(Duration::from_millis);
@@ -144,14 +143,14 @@ fn asked(op: &Op) -> Option<Ask> {
 }
 
 impl Request {
-    /// An operation as a request; `None` of what there is not.
+    /// Converts an operation to a request, or returns `None` if it is unsupported.
     pub fn of(who: Asker, op: &Op) -> Option<Request> {
         Some(Request { who, ask: asked(op)? })
     }
 }
 
 impl Response {
-    /// The response as the answer to an operation.
+    /// Converts the response to a reply to `op`.
     pub fn reply(&self, op: &Op) -> Reply {
         let reply = match (self.result, &op.f) {
             (Ok(Granted::Token(token)), Function::Acquire) => Reply::ok(token),

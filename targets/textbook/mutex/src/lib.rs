@@ -1,14 +1,14 @@
-//! Mutual exclusion as it is taught: systems that let one client at a time into a critical section. No store, no
-//! log, no leader.
+//! Textbook mutual exclusion: algorithms that admit one client at a time to a critical section, without a replicated
+//! store, log or elected leader.
 //!
-//! | target | how | messages to enter and leave |
+//! | target | algorithm | messages to enter and leave |
 //! |---|---|---|
-//! | [`coordinator`] | everybody asks one node | 3 |
-//! | [`ricart_agrawala`] | whoever wants to enter asks everybody | 2(N − 1) |
-//! | [`maekawa`] | whoever wants to enter asks a row and a column | 3 for each of 2(√N − 1) others |
-//! | [`ring`] | a token goes round, and is made anew when it seems lost | any number, also when nobody wants to enter |
+//! | [`coordinator`] | one node grants the lock | 3 |
+//! | [`ricart_agrawala`] | permission from all nodes | 2(N − 1) |
+//! | [`maekawa`] | votes from a row and a column | 3 for each of 2(√N − 1) others |
+//! | [`ring`] | a circulating token, regenerated on timeout | unbounded, even when idle |
 //!
-//! Clients ask all of them in the same words: [`api`].
+//! All share the client [`api`].
 
 pub mod api;
 pub mod coordinator;

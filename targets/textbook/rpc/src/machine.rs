@@ -1,4 +1,4 @@
-//! The machine: a server that does each call when it comes. What it does is on disk before it answers.
+//! A server that executes each call on arrival and responds once its effect is durable.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,36 +12,36 @@ use serde::{Deserialize, Serialize};
 /// The configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// What the server remembers of the calls that it has answered.
+    /// The storage of the deduplication table.
     pub remembers: Remembers,
 }
 
-/// Where a server keeps the last answer to each client.
+/// The storage for the last response to each client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Remembers {
-    /// On disk, with what was done.
+    /// On disk, in the same record as the operation.
     Disk,
-    /// In memory: until it is started again.
+    /// In memory, and lost on restart.
     Memory,
-    /// Nowhere.
+    /// No deduplication.
     Nothing,
 }
 
 /// A call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Whose, and which of his.
+    /// The client and sequence number.
     pub who: Asker,
-    /// What is to be done.
+    /// The operation.
     pub op: Op,
 }
 
-/// What is on disk: what was done, and for whom, if that is to be known.
+/// The log record of an executed call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// What.
+    /// The operation.
     pub op: Op,
-    /// For whom.
+    /// The client and sequence number, if deduplication is durable.
     pub who: Option<Asker>,
 }
 
@@ -53,7 +53,7 @@ pub struct Calls {
     journal: Journal<Self>,
     numbers: BTreeMap<Value, i64>,
     queues: BTreeMap<Value, VecDeque<Value>>,
-    /// The last call of each client, and what it was told.
+    /// The last sequence number and response for each client.
     answered: BTreeMap<u64, (u64, Reply)>,
 }
 
@@ -90,7 +90,7 @@ impl Machine for Calls {
             Input::Request { id, request: Request { who, op } } => {
                 let response = match self.answered.get(&who.client) {
                     Some((last, reply)) if *last == who.sequence => reply.clone(),
-                    // It was on its way for so long that its client has gone on since.
+                    // The call was delayed, and its client has since made a later one.
                     Some((last, _)) if *last > who.sequence => Reply::refused(Disposition::Unknown, "superseded"),
                     _ => self.call(who, op, effects),
                 };
@@ -119,7 +119,7 @@ impl Calls {
         reply
     }
 
-    /// Does a call, once more if it was done before.
+    /// Executes an operation without deduplication.
     fn carry_out(&mut self, op: &Op) -> Reply {
         let key = op.key.clone().unwrap_or_default();
         let result = match op.f {

@@ -1,5 +1,5 @@
-//! The modes as a model checker sees them: how their timers may run out so that clocks take few values,
-//! and words for their messages.
+//! Model-checker hints for each mode: timer delays that keep the number of clock values small, and message
+//! descriptions.
 
 pub(super) mod paxos;
 pub(super) mod primary_backup;
@@ -12,10 +12,10 @@ use duress_target_api::Reading;
 use crate::api::Op;
 use crate::store::Command;
 
-/// Clocks don't matter to what a machine says of its state.
+/// A dummy reading, since these machines' status does not depend on the clock.
 const NOW: Reading = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
 
-/// An operation in words.
+/// Describes an operation for a trace.
 fn operation_words(op: &Op) -> String {
     match op {
         Op::Read { .. } => "read".into(),
@@ -25,7 +25,7 @@ fn operation_words(op: &Op) -> String {
     }
 }
 
-/// Commands in words.
+/// Describes commands for a trace.
 fn command_words<'a>(commands: impl Iterator<Item = &'a Command>) -> String {
     let words: Vec<String> = commands
         .map(|command| match command {

@@ -16,11 +16,11 @@ fn round(config: &Config, term: u64) -> u64 {
 fn paces(node: &Paxos, _: &Config, timer: Timer) -> &'static [Pace] {
     let leads = node.status(NOW).role == Role::Leader;
     match timer {
-        // An election timer that runs out before its deadline only sets itself again.
+        // An election timer that fires before its deadline only reschedules itself.
         Timer::Election => &[Pace::Late],
-        // A heartbeat, or stepping down for having heard of no majority.
+        // On time, the leader sends heartbeats. Late, it steps down for lack of a quorum.
         Timer::Tick if leads => &[Pace::OnTime, Pace::Late],
-        // A candidate repeats itself. What it said the first time may as well arrive late.
+        // A candidate's retransmission is equivalent to late delivery of the original.
         Timer::Tick => &[],
     }
 }

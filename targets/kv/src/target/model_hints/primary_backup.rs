@@ -6,12 +6,12 @@ use super::{NOW, command_words};
 use crate::primary_backup::{Config, Failover, Message, PrimaryBackup, Ruling, Tick};
 
 pub(in crate::target) fn explored() -> Explored<PrimaryBackup> {
-    // Backups learn from a heartbeat that they are in sync in their present life.
+    // Backups need a heartbeat to learn that their current incarnation is in sync.
     Explored { tamed, paces, wound_up: true, message, timer, ..Explored::default() }
 }
 
-/// A tick as long as the longest patience: each is the last straw. With shorter ones a node would have
-/// to tick many times before it acts, and be in a new state after each.
+/// Makes the tick as long as the longest timeout, so that every tick triggers it. Shorter ticks would add many
+/// intermediate states.
 fn tamed(config: &Config) -> Config {
     Config { heartbeat: config.failover_timeout * 2, ..config.clone() }
 }
@@ -19,7 +19,7 @@ fn tamed(config: &Config) -> Config {
 fn paces(node: &PrimaryBackup, config: &Config, _: Tick) -> &'static [Pace] {
     let leads = node.status(NOW).role.leads();
     match config.failover {
-        // A primary that ticks late forgives the silent and sends again.
+        // A primary that ticks late resets its timeouts and retransmits.
         Failover::Vote | Failover::Fenced | Failover::Oracle if leads => &[Pace::OnTime, Pace::Late],
         _ => &[Pace::OnTime],
     }

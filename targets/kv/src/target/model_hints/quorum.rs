@@ -9,7 +9,7 @@ pub(in crate::target) fn explored() -> Explored<Quorum> {
 }
 
 fn paces(_: &Quorum, _: &Config, _: Tick) -> &'static [Pace] {
-    // Asking again is nothing new: the first question may as well arrive late. Giving up is.
+    // A retransmission is equivalent to late delivery of the original, so only the timeout matters.
     &[Pace::Late]
 }
 

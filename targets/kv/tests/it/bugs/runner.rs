@@ -1,5 +1,5 @@
-//! One run of a seed with a planted bug, or without: load, a storm, the heal after it, and all
-//! that must hold of any safe configuration.
+//! Runs one seed, optionally with a planted bug: applies load and faults, heals the cluster, and checks safety and
+//! recovery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,43 +16,43 @@ use crate::cluster::{
 
 /// The lease that clients of the lock load ask for.
 const LEASE: Duration = Duration::from_millis(150);
-/// Within this time of the heal the cluster must serve again and be at rest.
+/// The time allowed after healing for the cluster to become available and stable.
 const RECOVERY: Duration = Duration::from_secs(12);
 
 pub(crate) fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// What clients do.
+/// The client workload.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Load {
     /// Reads, writes and cas of a few registers.
     Registers,
-    /// Holders of one lock, some of whom come late.
+    /// Contention for one lock. Some clients outlive their leases.
     Locks,
 }
 
-/// What a run is like.
+/// The parameters of a run.
 pub(crate) struct World<M: Service> {
     pub(crate) config: M::Config,
     pub(crate) settings: Settings,
     pub(crate) storm: Storm,
     pub(crate) load: Load,
-    /// How clients go about their calls.
+    /// The clients' retry policy.
     pub(crate) policy: Policy,
-    /// The same of those who only read.
+    /// The retry policy of read-only clients.
     pub(crate) readers: Policy,
-    /// Between this share slow and this share fast run the nodes' clocks.
+    /// Clock rates are drawn from `1 - drift` to `1 + drift`.
     pub(crate) drift: f64,
 }
 
 impl<M: Service> World<M> {
-    /// Calm but for the storm, with exact clocks.
+    /// A register workload with accurate clocks.
     pub(crate) fn new(config: M::Config, settings: Settings, storm: Storm) -> Self {
         World { config, settings, storm, load: Load::Registers, policy: patient(), readers: patient(), drift: 0.0 }
     }
 
-    /// The world at its beginning, with its clients.
+    /// Starts the cluster and its clients.
     pub(crate) fn started(self) -> Cluster<M> {
         let World { config, settings, load, policy, readers, drift, .. } = self;
         let (seed, nodes) = (settings.seed, settings.nodes);
@@ -75,7 +75,7 @@ impl<M: Service> World<M> {
         cluster
     }
 
-    /// What is wrong with the run, if anything is.
+    /// Runs the scenario and returns the violation, if any.
     pub(crate) fn run(self) -> Option<String> {
         let World { storm, load, policy, .. } = self;
         let mut cluster = self.started();
@@ -87,7 +87,7 @@ impl<M: Service> World<M> {
     }
 }
 
-/// What went wrong, if anything did.
+/// Returns the cluster's safety violation, if any.
 pub(crate) fn judge<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<String> {
     if !cluster.violations.is_empty() {
         return Some(cluster.violations.join("; "));
@@ -99,7 +99,7 @@ pub(crate) fn judge<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<Stri
     .err()
 }
 
-/// Heals as an operator would until the cluster serves at every node, and then stays as it is.
+/// Heals repeatedly until every node accepts a write and the cluster is stable.
 fn recover<M: Service>(cluster: &mut Cluster<M>, policy: Policy) -> Result<(), String> {
     cluster.settings = Settings::calm(cluster.settings.seed, cluster.settings.nodes);
     let limit = cluster.now + RECOVERY;
@@ -125,15 +125,15 @@ fn recover<M: Service>(cluster: &mut Cluster<M>, policy: Policy) -> Result<(), S
     ))
 }
 
-/// Whether all nodes have applied the same. Says nothing in a leaderless system.
+/// Whether all nodes have the same applied state. Always true in a leaderless system.
 fn same_state<M: Service>(cluster: &Cluster<M>) -> bool {
     let states: Vec<_> = cluster.node_ids().into_iter().filter_map(|node| cluster.status(node)).collect();
     states.iter().all(|state| (state.commit_index, state.digest) == (states[0].commit_index, states[0].digest))
         || states.iter().all(|state| state.commit_index == 0)
 }
 
-/// Asks for the lock until it is granted, renews it now and then, gives it back: in time or not,
-/// as the client's pauses between calls have it.
+/// Repeatedly acquires the lock, randomly renews it, and releases it. The client's think time determines whether the
+/// lease expires first.
 fn lock_workload(seed: u64, client: u64, replies: Replies) -> Workload {
     let lock = || LockName::from("l");
     let mut held: Option<Token> = None;
@@ -156,12 +156,11 @@ fn lock_workload(seed: u64, client: u64, replies: Replies) -> Workload {
     })
 }
 
-/// Whether no two clients held the lock at once, each by its own reckoning (a lease counts from
-/// when it was asked for), and tokens grew.
+/// Checks that tokens increase and that no two clients' leases overlap, measuring each lease from its request.
 fn check_locks(history: &[Call]) -> Result<(), String> {
     let mut holds: Vec<(ClientId, Duration, Duration)> = Vec::new();
     let mut grants: Vec<(Token, Duration, Duration)> = Vec::new();
-    // Since its acquisition or its last release.
+    // Each client's holds since its last release.
     let mut open: BTreeMap<ClientId, Vec<usize>> = BTreeMap::new();
     for call in history {
         let completed = call.completed.as_ref().map(|(at, _)| *at);

@@ -1,4 +1,4 @@
-//! The named storms in which planted bugs are looked for. Each takes a bug or none, and a seed.
+//! Fault scenarios that expose planted bugs. Each takes an optional bug and a seed.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn power_cuts() -> Storm {
     Storm { partitions: false, crashes: true, pauses: false, every: millis(250), until: millis(3000) }
 }
 
-/// Repeats what has not been answered soon.
+/// Retries after a short timeout.
 fn impatient() -> Policy {
     Policy { attempt_timeout: millis(40), backoff: millis(5), ..patient() }
 }
@@ -51,7 +51,7 @@ pub(crate) fn paxos_slow_disks(bug: Option<Bug>, seed: u64) -> Found {
     paxos_world(paxos(3, bug, seed), slow_disks(Settings::calm(seed, 3)), everything()).run()
 }
 
-/// Leaders and candidates come thick and fast.
+/// Short timeouts cause frequent elections.
 pub(crate) fn paxos_impatient_five(bug: Option<Bug>, seed: u64) -> Found {
     let config = paxos::Config { heartbeat: millis(10), election_timeout: millis(40), ..paxos(5, bug, seed) };
     paxos_world(config, Settings::rough(seed, 5), everything()).run()
@@ -62,7 +62,7 @@ pub(crate) fn paxos_impatient_three(bug: Option<Bug>, seed: u64) -> Found {
     paxos_world(config, Settings::rough(seed, 3), everything()).run()
 }
 
-/// Clients repeat what has not been answered soon, and snapshots are taken all the time.
+/// Clients retry quickly, and snapshots are frequent.
 pub(crate) fn paxos_impatient_clients(bug: Option<Bug>, seed: u64) -> Found {
     let config = paxos::Config { heartbeat: millis(15), election_timeout: millis(60), ..paxos(3, bug, seed) };
     let config = paxos::Config { snapshot_every: 4, ..config };
@@ -70,14 +70,14 @@ pub(crate) fn paxos_impatient_clients(bug: Option<Bug>, seed: u64) -> Found {
     World { policy: impatient(), ..paxos_world(config, slow_disks(Settings::calm(seed, 3)), storm) }.run()
 }
 
-/// Messages of leaders that were paused for a while.
+/// Paused leaders send stale messages when they resume.
 pub(crate) fn paxos_pauses(bug: Option<Bug>, seed: u64) -> Found {
     let config = paxos::Config { heartbeat: millis(15), election_timeout: millis(60), ..paxos(3, bug, seed) };
     let storm = Storm { crashes: false, every: millis(100), ..everything() };
     paxos_world(config, Settings::calm(seed, 3), storm).run()
 }
 
-/// Snapshots are taken all the time, are sent to whoever missed a little, and arrive late and twice.
+/// Snapshots are frequent, so slightly lagging nodes receive them, often delayed or duplicated.
 pub(crate) fn paxos_late_snapshots(bug: Option<Bug>, seed: u64) -> Found {
     let config = paxos::Config { snapshot_every: 4, ..paxos(3, bug, seed) };
     let settings = Settings { delay: (millis(0), millis(60)), loss: 0.2, duplicate: 0.4, ..Settings::calm(seed, 3) };
@@ -93,7 +93,7 @@ pub(crate) fn paxos_of_five(bug: Option<Bug>, seed: u64) -> Found {
     paxos_world(paxos(5, bug, seed), Settings::calm(seed, 5), everything()).run()
 }
 
-/// Messages take longer than nodes have patience.
+/// Message delays exceed the election timeout.
 pub(crate) fn paxos_very_rough(bug: Option<Bug>, seed: u64) -> Found {
     let config = paxos::Config { heartbeat: millis(10), election_timeout: millis(40), ..paxos(3, bug, seed) };
     let settings = Settings { delay: (millis(0), millis(80)), duplicate: 0.2, ..Settings::rough(seed, 3) };
@@ -107,8 +107,8 @@ pub(crate) fn paxos_restarts(bug: Option<Bug>, seed: u64) -> Found {
     paxos_world(config, slow_disks(Settings::calm(seed, 3)), storm).run()
 }
 
-/// Nodes answer from leases. Clocks run at rates that differ by as much as is allowed. Writers
-/// leave a leader that is cut off long before its lease has run out; readers stay.
+/// Lease reads with the maximum allowed clock drift. Writers leave a partitioned leader long before its lease expires,
+/// while readers stay.
 fn lease_world(lease: Duration, bug: Option<Bug>, seed: u64) -> World<Paxos> {
     let config = paxos::Config {
         reads: paxos::Reads::Lease,
@@ -122,9 +122,8 @@ fn lease_world(lease: Duration, bug: Option<Bug>, seed: u64) -> World<Paxos> {
     World { policy: impatient(), readers: patient(), drift: 0.3, ..world }
 }
 
-/// A script: the leader, whose clock is slow, is cut off; the others, whose clocks are fast, go on
-/// and write, while readers stay with the leader. With `restarts` the others restart when the cut
-/// comes.
+/// Partitions a leader with a slow clock from followers with fast clocks. The followers continue writing while readers
+/// stay with the old leader. With `restarts`, the followers restart when the partition begins.
 fn deposed_leader(lease: Duration, restarts: bool, bug: Option<Bug>, seed: u64) -> Found {
     let mut cluster = lease_world(lease, bug, seed).started();
     let [n1, n2, n3] = [NodeId(0), NodeId(1), NodeId(2)];
@@ -154,8 +153,7 @@ pub(crate) fn paxos_deposed_by_restarted(bug: Option<Bug>, seed: u64) -> Found {
     deposed_leader(millis(180), true, bug, seed)
 }
 
-/// A script: again and again the leader is paused, cut off once what was on its way has arrived,
-/// and asked when it goes on.
+/// Repeatedly pauses the leader, partitions it once messages in flight have arrived, and reads from it when it resumes.
 pub(crate) fn paxos_paused_leader(bug: Option<Bug>, seed: u64) -> Found {
     let mut cluster = World { drift: 0.0, ..lease_world(millis(60), bug, seed) }.started();
     for _ in 0..10 {
@@ -212,7 +210,7 @@ fn impatient_vote(nodes: u16, bug: Option<Bug>, settings: Settings) -> World<Pri
     World::new(config, settings, everything())
 }
 
-/// Clients repeat what has not been answered soon.
+/// Clients retry after a short timeout.
 pub(crate) fn vote_impatient_clients(bug: Option<Bug>, seed: u64) -> Found {
     let policy = impatient();
     World { policy, ..impatient_vote(3, bug, slow_disks(Settings::calm(seed, 3))) }.run()

@@ -1,4 +1,4 @@
-//! Clients of the test world: each has one call in progress, driven by the real client machine.
+//! Clients of the test cluster. Each has one call in progress, driven by the real client state machine.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use duress_target_api::{Input, NodeId, RequestId};
 
 use super::{Cluster, Event, Service};
 
-/// What a client does next: a function of how many calls it has made. `None` ends it.
+/// Maps the number of calls so far to the next operation. `None` stops the client.
 pub(crate) type Workload = Box<dyn FnMut(u64) -> Option<Op>>;
 
 /// A finished or unfinished call.
@@ -21,7 +21,7 @@ pub(crate) struct Call {
     pub client: ClientId,
     pub op: Op,
     pub invoked: Duration,
-    /// When and how it ended; `None` while it is in progress.
+    /// The completion time and outcome, or `None` while in progress.
     pub completed: Option<(Duration, Outcome<Response>)>,
 }
 
@@ -34,19 +34,18 @@ impl Call {
         }
     }
 
-    /// Whether it certainly took no effect.
+    /// Whether the call definitely had no effect.
     pub(crate) fn failed(&self) -> bool {
         matches!(self.completed, Some((_, Outcome::Failed { .. })))
     }
 
-    /// Whether it may have taken effect, nobody knows.
+    /// Whether the outcome is indeterminate.
     pub(crate) fn unknown(&self) -> bool {
         !matches!(self.completed, Some((_, Outcome::Ok { .. } | Outcome::Failed { .. })))
     }
 }
 
-/// What each client's latest call gave, for workloads that go on from there; `None` if it did not
-/// certainly take effect.
+/// The result of each client's latest call, for stateful workloads. `None` unless the call succeeded.
 pub(crate) type Replies = Rc<RefCell<BTreeMap<ClientId, Option<Reply>>>>;
 
 pub(crate) struct Client {
@@ -56,7 +55,7 @@ pub(crate) struct Client {
     think: Duration,
     calls: u64,
     first: NodeId,
-    /// The call in progress: its machine, its request, and its place in the history.
+    /// The state machine, request and history index of the call in progress.
     current: Option<(client::Call, Request, usize)>,
     /// Names the attempt in progress, so that late events of earlier ones are ignored.
     attempt: u64,
@@ -109,8 +108,7 @@ pub(crate) fn reading_workload(seed: u64, client: u64, keys: u64, calls: u64) ->
 }
 
 impl<M: Service> Cluster<M> {
-    /// Adds a client that begins at once, asking `first` first, and pauses for `think` between its
-    /// calls.
+    /// Adds a client that starts immediately at node `first` and waits for `think` between calls.
     pub(crate) fn add_client(
         &mut self,
         first: NodeId,
@@ -134,16 +132,16 @@ impl<M: Service> Cluster<M> {
         id
     }
 
-    /// Makes one call with a client of its own; its place in the history.
+    /// Starts one call from a new client and returns its history index.
     pub(crate) fn call(&mut self, node: NodeId, policy: Policy, op: Op) -> usize {
         let mut op = Some(op);
         let client = self.add_client(node, policy, Duration::ZERO, Box::new(move |_| op.take()));
-        // The call begins at once, so that its place in the history is known.
+        // Start the call now so that its history index is known.
         self.client_event(client.0 as usize, 0, ClientEvent::Next);
         self.history.len() - 1
     }
 
-    /// Makes one call and runs the world until it has ended.
+    /// Makes one call and runs the cluster until it completes.
     pub(crate) fn call_and_wait(&mut self, node: NodeId, policy: Policy, op: Op) -> Call {
         let place = self.call(node, policy, op);
         let limit = self.now + policy.timeout + Duration::from_secs(1);
@@ -156,7 +154,7 @@ impl<M: Service> Cluster<M> {
         self.clients.iter().all(|client| client.workload.is_none() && client.current.is_none())
     }
 
-    /// Tells every client to end after its present call.
+    /// Stops every client after its current call.
     pub(crate) fn stop_clients(&mut self) {
         self.clients.iter_mut().for_each(|client| client.workload = None);
     }
@@ -243,7 +241,7 @@ impl<M: Service> Cluster<M> {
             self.violations.push(format!("{node} answers request {id:?} twice or out of nowhere"));
             return;
         };
-        assert_eq!(asked, node, "{node} answers what {asked} was asked");
+        assert_eq!(asked, node, "{node} responded to a request sent to {asked}");
         let delay = self.decide(&[10]).between(self.settings.delay.0, self.settings.delay.1);
         self.later(delay, Event::Client { client, attempt, event: ClientEvent::Answer(response) });
     }

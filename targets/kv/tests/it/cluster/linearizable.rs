@@ -1,5 +1,5 @@
-//! A naive linearizability check of registers, key by key (Wing & Gong, with Lowe's memory of
-//! states already tried), and a direct search for stale reads.
+//! A naive per-key linearizability checker for registers (Wing & Gong, with Lowe's memoization), and a direct search
+//! for stale reads.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ enum Step {
         from: Option<Value>,
         to: Value,
     },
-    /// A cas that found something else.
+    /// A compare-and-set that found an unexpected value.
     Mismatch {
         from: Option<Value>,
         actual: Option<Value>,
@@ -32,8 +32,7 @@ struct Operation {
     completed: Option<Duration>,
 }
 
-/// Whether the calls on every key could have happened one at a time; the first key whose calls
-/// could not, with its calls.
+/// Checks that every key is linearizable. The error lists the calls on the first key that is not.
 pub(crate) fn check_registers(history: &[Call]) -> Result<(), String> {
     let mut keys: BTreeMap<Key, Vec<(Operation, &Call)>> = BTreeMap::new();
     for call in history {
@@ -52,8 +51,7 @@ pub(crate) fn check_registers(history: &[Call]) -> Result<(), String> {
     Ok(())
 }
 
-/// A read that returned a value although a later write had been acknowledged before the read
-/// began and the value's own write had been acknowledged before that one began. Values must be
+/// Finds a read of a value that a strictly later write had already overwritten before the read began. Values must be
 /// unique.
 pub(crate) fn stale_read(history: &[Call]) -> Option<String> {
     let writes: BTreeMap<(&Key, Option<&Value>), &Call> = history
@@ -109,7 +107,7 @@ fn operation(call: &Call) -> Option<(Key, Operation)> {
 
 fn linearizable(operations: &[Operation]) -> bool {
     let done = vec![0u64; operations.len().div_ceil(64)];
-    // An explicit stack: histories are longer than the thread's.
+    // Recursion would overflow the stack on long histories.
     let mut stack = vec![(done, None::<Value>)];
     let mut tried = HashSet::new();
     while let Some((done, state)) = stack.pop() {

@@ -1,4 +1,4 @@
-//! A small deterministic world for testing machines: virtual time, a network that delays, loses,
+//! A small deterministic simulator for testing machines: virtual time, a network that delays, loses,
 //! duplicates and reorders, disks that lose what was not synced, skewed clocks, crashes, pauses,
 //! partitions and clients. Everything that happens follows from [`Settings::seed`].
 //!
@@ -28,21 +28,21 @@ use node::Node;
 pub(crate) trait Service: Machine<Timer: Ord, Request = Request, Response = Response> {}
 impl<M: Machine<Timer: Ord, Request = Request, Response = Response>> Service for M {}
 
-/// Says what is wrong with a message that a node is about to send.
+/// Checks an outgoing message and returns the violation, if any.
 pub(crate) type Watch<M> = fn(&Cluster<M>, NodeId, &<M as Machine>::Message) -> Option<String>;
 
-/// How the world behaves.
+/// Network and disk parameters.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub seed: u64,
     pub nodes: u16,
-    /// The least and greatest delay of a message, between nodes and between clients and nodes.
+    /// The minimum and maximum message delay, for both peer and client messages.
     pub delay: (Duration, Duration),
     /// The share of messages between nodes that are lost.
     pub loss: f64,
     /// The share of messages between nodes that arrive twice.
     pub duplicate: f64,
-    /// The least and greatest time that a sync takes.
+    /// The minimum and maximum sync latency.
     pub sync: (Duration, Duration),
 }
 
@@ -62,15 +62,15 @@ impl Settings {
 }
 
 enum Event<M: Service> {
-    /// Something for one life of a node.
+    /// An input for one incarnation of a node.
     Node { node: NodeId, life: u64, input: NodeInput<M> },
     /// A client's request arrives at a node.
     Request { node: NodeId, client: usize, attempt: u64, request: Request },
-    /// Something for a client.
+    /// An input for a client.
     Client { client: usize, attempt: u64, event: clients::ClientEvent },
-    /// The next fault of a storm.
+    /// The next random fault.
     Fault(nemesis::Fault),
-    /// The controller shuts a node off for another.
+    /// The controller fences a node at another's request.
     Fence { asker: NodeId, life: u64, node: NodeId },
 }
 
@@ -81,7 +81,7 @@ enum NodeInput<M: Service> {
     Fenced { node: NodeId },
 }
 
-/// The world.
+/// A simulated cluster.
 pub(crate) struct Cluster<M: Service> {
     pub settings: Settings,
     config: M::Config,
@@ -90,28 +90,28 @@ pub(crate) struct Cluster<M: Service> {
     queue: BTreeMap<(Duration, u64), Event<M>>,
     /// Counts every decision and event, so that each decision has its own key.
     steps: u64,
-    /// Directed links that carry nothing.
+    /// Blocked directed links.
     cuts: BTreeSet<(NodeId, NodeId)>,
     clients: Vec<Client>,
-    /// What each client's latest call gave.
+    /// The result of each client's latest call.
     pub replies: Replies,
     waiting: BTreeMap<RequestId, (usize, u64, NodeId)>,
     /// Every call, in the order of invocation.
     pub history: Vec<Call>,
-    /// What no protocol may do, in words.
+    /// Descriptions of protocol-independent safety violations.
     pub violations: Vec<String>,
-    /// Everything said out of band: when, by whom, what.
+    /// All observations, with their time and node.
     pub observations: Vec<(Duration, NodeId, Observation)>,
     leaders: BTreeMap<u64, (NodeId, u64)>,
     digests: BTreeMap<u64, u64>,
-    /// Judges every message between nodes when it is sent: says what is wrong with it, if anything.
+    /// A check applied to every peer message when it is sent.
     pub watch: Option<Watch<M>>,
     /// Messages sent between nodes, for measuring a protocol's cost.
     pub messages: u64,
 }
 
 impl<M: Service> Cluster<M> {
-    /// A world whose nodes have not been started.
+    /// Creates a cluster without starting its nodes.
     pub(crate) fn new(config: M::Config, settings: Settings) -> Self {
         let nodes = (0..settings.nodes).map(|_| Node::default()).collect();
         Cluster {
@@ -135,7 +135,7 @@ impl<M: Service> Cluster<M> {
         }
     }
 
-    /// A world with every node started at time zero.
+    /// Creates a cluster and starts every node at time zero.
     pub(crate) fn started(config: M::Config, settings: Settings) -> Self {
         let mut cluster = Self::new(config, settings);
         for node in cluster.node_ids() {
@@ -153,12 +153,12 @@ impl<M: Service> Cluster<M> {
         self.nodes[usize::from(node.0)].machine.as_ref()
     }
 
-    /// What a node that is up says of itself.
+    /// The status of a running node.
     pub(crate) fn status(&self, node: NodeId) -> Option<duress_target_api::Status> {
         Some(self.machine(node)?.status(self.nodes[usize::from(node.0)].clock.read(self.now)))
     }
 
-    /// The node that leads in the highest term, by its own account.
+    /// The self-reported leader with the highest term.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let leading = self.node_ids().into_iter().filter_map(|node| {
             let status = self.status(node)?;
@@ -191,7 +191,7 @@ impl<M: Service> Cluster<M> {
         self.nodes[usize::from(node.0)].disk.replace(records);
     }
 
-    /// Starts a node that is down, with what its disk holds.
+    /// Starts a stopped node from its disk contents.
     pub(crate) fn start(&mut self, node: NodeId) {
         let state = &mut self.nodes[usize::from(node.0)];
         if state.machine.is_some() {
@@ -206,7 +206,7 @@ impl<M: Service> Cluster<M> {
         self.step(node, Input::Started { recovered });
     }
 
-    /// Kills a node. A prefix of its unsynced writes, by the seed, is on its disk.
+    /// Kills a node. A random prefix of its unsynced writes survives.
     pub(crate) fn crash(&mut self, node: NodeId) {
         let keep = self.decide(&[1]).unit();
         let state = &mut self.nodes[usize::from(node.0)];
@@ -215,7 +215,7 @@ impl<M: Service> Cluster<M> {
         }
     }
 
-    /// Stops a node from handling anything until [`resume`](Self::resume); what arrives waits.
+    /// Queues a node's inputs until [`resume`](Self::resume).
     pub(crate) fn pause(&mut self, node: NodeId) {
         self.nodes[usize::from(node.0)].paused = true;
     }
@@ -244,12 +244,12 @@ impl<M: Service> Cluster<M> {
         }
     }
 
-    /// Mends every link.
+    /// Restores every link.
     pub(crate) fn heal_links(&mut self) {
         self.cuts.clear();
     }
 
-    /// Mends every link, resumes and starts every node.
+    /// Restores every link, and resumes and starts every node.
     pub(crate) fn heal(&mut self) {
         self.heal_links();
         for node in self.node_ids() {
@@ -258,7 +258,7 @@ impl<M: Service> Cluster<M> {
         }
     }
 
-    /// Runs until time `until` of the world.
+    /// Runs until simulated time `until`.
     pub(crate) fn run_until(&mut self, until: Duration) {
         self.run_until_some(until, |_| false);
     }
@@ -268,7 +268,7 @@ impl<M: Service> Cluster<M> {
         self.run_until(self.now + time);
     }
 
-    /// Runs until `condition` holds, and says whether it did before time `until`.
+    /// Runs until `condition` holds or time reaches `until`. Returns whether the condition holds.
     pub(crate) fn run_until_some(&mut self, until: Duration, mut condition: impl FnMut(&Self) -> bool) -> bool {
         loop {
             if condition(self) {
@@ -317,7 +317,7 @@ impl<M: Service> Cluster<M> {
         if state.machine.is_none() {
             return;
         }
-        // Messages reach whichever life is running; all else belongs to the life that asked.
+        // Messages reach any incarnation. Other inputs reach only the incarnation that requested them.
         let same_life = state.life == life;
         match input {
             NodeInput::Message { from, message } => self.step(node, Input::Message { from, message }),

@@ -6,7 +6,7 @@ use duress_target_api::NodeId;
 
 use super::{Cluster, Event, Service};
 
-/// Which faults a storm brings.
+/// The kinds and timing of random faults.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Storm {
     pub partitions: bool,
@@ -20,8 +20,7 @@ pub(crate) struct Storm {
 pub(super) struct Fault(Storm);
 
 impl<M: Service> Cluster<M> {
-    /// Lets faults happen until the storm's end; nothing is healed at its end but by
-    /// [`heal`](Cluster::heal).
+    /// Injects random faults until `until`. Remaining faults stay active until [`heal`](Cluster::heal).
     pub(crate) fn storm(&mut self, storm: Storm) {
         self.later(storm.every, Event::Fault(Fault(storm)));
     }
@@ -69,7 +68,7 @@ impl<M: Service> Cluster<M> {
                 }
             }
             Some(7) => {
-                // A power cut: everybody at once, perhaps but for one, and some are back at once.
+                // Power loss: crash all nodes, or all but one, and restart some immediately.
                 let spared = self.decide(&[27]).chance(0.5).then_some(node);
                 for node in self.node_ids() {
                     if Some(node) != spared {

@@ -1,4 +1,4 @@
-//! One node of the test world: its machine, disk and clocks.
+//! One node of the test cluster: its machine, disk and clocks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub(super) struct Node<M: Service> {
     pub machine: Option<M>,
     pub life: u64,
     pub paused: bool,
-    /// What arrived during a pause.
+    /// Events queued during a pause.
     pub backlog: Vec<Event<M>>,
     pub timers: BTreeMap<M::Timer, u64>,
     pub disk: Disk<M>,
@@ -32,14 +32,14 @@ impl<M: Service> Default for Node<M> {
     }
 }
 
-/// How a node's clocks differ from the world's time.
+/// A node's clock offsets and rate relative to simulated time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
-    /// What the wall clock shows at the world's time zero.
+    /// The wall clock at time zero.
     pub wall: Duration,
-    /// What the monotonic clock shows at the world's time zero.
+    /// The monotonic clock at time zero.
     pub monotonic: Duration,
-    /// How fast both run: 1.0 is true.
+    /// The rate of both clocks, where 1.0 is accurate.
     pub rate: f64,
 }
 
@@ -55,9 +55,9 @@ impl Clock {
         Reading { wall: self.wall + passed, monotonic: self.monotonic + passed }
     }
 
-    /// How long this much of the node's time takes in the world's.
+    /// Converts a duration on this clock to simulated time.
     pub(super) fn true_time(&self, time: Duration) -> Duration {
-        // Rounded up: a timer never runs out before the node's clock has got there.
+        // Round up so that a timer never fires early on the node's clock.
         time.div_f64(self.rate) + Duration::from_nanos(1)
     }
 }
@@ -71,9 +71,9 @@ enum Write<R> {
 pub(super) struct Disk<M: Machine> {
     durable: Vec<M::Record>,
     unsynced: Vec<Write<M::Record>>,
-    /// How many writes of this life are durable.
+    /// The number of durable writes in this incarnation.
     through: u64,
-    /// When the latest sync asked for ends: syncs end in order.
+    /// The completion time of the latest sync. Syncs complete in order.
     busy_until: Duration,
 }
 
@@ -106,7 +106,7 @@ impl<M: Machine> Disk<M> {
         self.unsynced.push(Write::Rewrite(records));
     }
 
-    /// A sync that would end at `at`: what it covers, and when it ends.
+    /// Starts a sync that completes no earlier than `at`. Returns the last write covered and the completion time.
     pub(crate) fn sync(&mut self, at: Duration) -> (u64, Duration) {
         self.busy_until = self.busy_until.max(at);
         (self.through + self.unsynced.len() as u64, self.busy_until)
@@ -117,7 +117,7 @@ impl<M: Machine> Disk<M> {
         self.write(count);
     }
 
-    /// The first `keep` (a share) of the unsynced writes turn out to be on the disk.
+    /// Persists the first `keep` fraction of the unsynced writes and discards the rest.
     pub(crate) fn crash(&mut self, keep: f64) {
         let count = ((self.unsynced.len() + 1) as f64 * keep) as usize;
         self.write(count.min(self.unsynced.len()));

@@ -1,4 +1,4 @@
-//! What copies end up as, on a network that loses nothing.
+//! Replica convergence on a lossless network.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ fn config(total: bool) -> Config {
     Config { nodes: 3, total, retry_after: second, wait: second }
 }
 
-/// Every node appends to one list at the same moment, over and over: what each says of itself at last, and how much was sent.
+/// Appends to one list from all nodes concurrently, `times` times. Returns each node's commit index and digest, and the
+/// message count.
 fn appended(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
     let mut network: Network<Broadcast> = Network::new(&config(total), 3);
     network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
@@ -34,7 +35,7 @@ fn appended(total: bool, times: u64) -> (Vec<(u64, u64)>, usize) {
 fn copies_stay_the_same_in_one_order_only() {
     let (total, sent) = appended(true, 40);
     assert!(total.iter().all(|one| *one == total[0] && one.0 == 120), "{total:?}");
-    // Two of three are sent to the sequencer, and all by it to two others.
+    // Two of the three requests are forwarded to the sequencer, which sends all three to two peers.
     assert_eq!(sent, 40 * (2 + 3 * 2));
     let (fifo, _) = appended(false, 40);
     assert!(fifo.iter().all(|one| one.0 == 120) && fifo.iter().any(|one| one.1 != fifo[0].1), "{fifo:?}");

@@ -1,16 +1,14 @@
-//! The machine: J. Gray and L. Lamport, "Consensus on Transaction Commit" (2006).
+//! Paxos Commit: J. Gray and L. Lamport, "Consensus on Transaction Commit" (2006).
 //!
-//! As with two phases a node asks all who take part whether they can do their parts, and these promise it on disk. But they
-//! don't tell that node. For each of them there is a consensus on whether it has promised, and **acceptors** keep it: the
-//! node's own word is the proposal of ballot 0, and needs no question before it. A transaction is committed when a majority
-//! of acceptors has the promises of all.
+//! As in two-phase commit, the coordinator asks the participants to prepare, and they persist their votes. Each vote is
+//! then decided by its own Paxos instance on the **acceptors**: the participant proposes its vote in ballot 0, which
+//! needs no phase 1. A transaction commits once a majority of acceptors has accepted a yes vote from every participant.
 //!
-//! So nobody has to be waited for. Whoever waits too long, the coordinator or one who has promised, takes the next **ballot**:
-//! it asks a majority of acceptors what they have, and has them accept that, and for whoever is missing that he hasn't
-//! promised. Whatever others do meanwhile, it comes to the same end. What the accounts held that are asked for goes the same
-//! way, with the promise.
+//! No single failure blocks the protocol. A coordinator or prepared participant that times out starts a higher
+//! **ballot**. It collects the accepted votes from a majority of acceptors and re-proposes them, with an abort for each
+//! missing vote. Concurrent ballots reach the same decision. The balances read by a transaction travel with the votes.
 //!
-//! Acceptors and those who take part remember every transaction. The paper doesn't say either when they may forget.
+//! Acceptors and participants retain every transaction. The paper does not specify garbage collection either.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,15 +24,15 @@ use crate::{Refusal, Request, Response, Step, Transaction};
 /// The configuration of all nodes: first those with accounts, then the acceptors.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many have accounts.
+    /// The number of nodes that store accounts.
     pub nodes: u16,
-    /// How many acceptors there are.
+    /// The number of acceptors.
     pub acceptors: u16,
-    /// Whether acceptors have on disk what they promised and accepted.
+    /// Whether acceptors persist their promises and accepted values.
     pub durable: bool,
-    /// How long a node waits for an answer before it repeats itself.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a coordinator waits before it takes a ballot.
+    /// The coordinator's timeout before it starts a higher ballot.
     pub wait: Duration,
 }
 
@@ -44,65 +42,65 @@ impl Config {
     }
 }
 
-/// A node's word on its part: what its accounts held, if it has promised to do it.
+/// A participant's vote: its balances if prepared, or `None` to abort.
 pub type Word = Option<Vec<(u64, i64)>>;
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// About which transaction.
+    /// The transaction.
     pub transaction: Transaction,
-    /// What.
+    /// The payload.
     pub say: Say,
 }
 
-/// What is said about a transaction.
+/// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the fields are what the line above each says")]
+#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Say {
-    /// Can you do these? `parts` are asked.
+    /// Requests a vote on `steps`. `parts` lists the participants.
     Prepare { steps: Vec<Step>, parts: Vec<NodeId> },
-    /// No, and I never will: others have an account.
+    /// A final no vote, because another transaction holds a lock.
     No,
-    /// To an acceptor: accept these words in this ballot. So many nodes take part.
+    /// Phase 2a: proposes the votes in `words`. `parts` is the number of participants.
     Accept { ballot: u64, words: BTreeMap<NodeId, Word>, parts: usize },
-    /// From an acceptor: I have accepted the words of all who take part.
+    /// Phase 2b: the acceptor has accepted a vote from every participant.
     Accepted { ballot: u64, words: BTreeMap<NodeId, Word> },
-    /// To an acceptor: promise me this ballot.
+    /// Phase 1a: requests a promise for `ballot`.
     Ask { ballot: u64 },
-    /// From an acceptor: I do, and have accepted these, each in its ballot.
+    /// Phase 1b: a promise, with each accepted vote and its ballot.
     Promise { ballot: u64, words: BTreeMap<NodeId, (u64, Word)> },
-    /// From an acceptor: I have promised this higher one to another.
+    /// A rejection: the acceptor has promised the higher `ballot`.
     Behind { ballot: u64 },
-    /// It is decided.
+    /// The decision.
     Decide { commit: bool },
 }
 
-/// What an acceptor has promised and accepted about a transaction.
+/// An acceptor's promised ballot and accepted votes for one transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Kept {
     ballot: u64,
     words: BTreeMap<NodeId, (u64, Word)>,
 }
 
-/// What is on disk.
+/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// The node was started, so often by now.
+    /// The node started this incarnation.
     Began(u32),
-    /// It has promised to do these, as one of those who take part.
+    /// This node voted yes on these steps, with these participants.
     Promised(Transaction, Vec<Step>, Vec<NodeId>),
-    /// It knows what was decided, and has done it.
+    /// This node applied the decision.
     Over(Transaction, bool),
-    /// An acceptor has this; its last record of a transaction counts.
+    /// An acceptor's state. Supersedes earlier records for the transaction.
     Kept(Transaction, Kept),
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// What a node has promised to do.
+/// A transaction for which this node has voted yes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Promise {
     steps: Vec<Step>,
@@ -110,18 +108,18 @@ struct Promise {
     since: Duration,
 }
 
-/// A ballot in which this node wants to know how a transaction ends.
+/// A ballot that this node leads to determine a transaction's outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Ballot {
     number: u64,
     parts: Vec<NodeId>,
     promises: BTreeMap<NodeId, BTreeMap<NodeId, (u64, Word)>>,
     accepted: BTreeSet<NodeId>,
-    /// When to take another.
+    /// The deadline for starting a higher ballot.
     until: Duration,
 }
 
-/// A client who waits, and what is asked of whom.
+/// A waiting client request and its steps per participant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Client {
     id: RequestId,
@@ -140,7 +138,7 @@ pub struct PaxosCommit {
     accounts: Accounts,
     promises: BTreeMap<Transaction, Promise>,
     over: BTreeMap<Transaction, bool>,
-    /// What waits for accounts that others have: who asks, what to do, and who takes part.
+    /// Transactions waiting for locks, as (sender, steps, participants).
     parked: BTreeMap<Transaction, (NodeId, Vec<Step>, Vec<NodeId>)>,
     clients: BTreeMap<Transaction, Client>,
     ballots: BTreeMap<Transaction, Ballot>,
@@ -207,7 +205,7 @@ impl Machine for PaxosCommit {
 }
 
 impl PaxosCommit {
-    /// In doubt is who has promised and waited in vain for a decision.
+    /// A prepared participant is in doubt once it has timed out and started a ballot.
     fn role(&self) -> Role {
         Role::Own(RoleName(match () {
             () if self.me.0 >= self.config.nodes => "acceptor",
@@ -235,7 +233,7 @@ impl PaxosCommit {
         self.journal.when_durable(Effect::Respond { id, response }, effects);
     }
 
-    /// Says something to a node, which may be this one, once all that it rests on is on disk.
+    /// Sends a message once the log is durable. Messages to this node are handled directly.
     fn tell(&mut self, to: NodeId, transaction: Transaction, say: Say, at: Duration, effects: &mut Effects<Self>) {
         let message = Message { transaction, say };
         if to == self.me {
@@ -244,7 +242,7 @@ impl PaxosCommit {
         self.journal.when_durable(Effect::Send { to, message }, effects);
     }
 
-    /// Says something to the first acceptors.
+    /// Sends a message to the first `count` acceptors.
     fn tell_acceptors(&mut self, count: usize, transaction: Transaction, say: &Say, effects: &mut Effects<Self>) {
         for to in (self.config.nodes..).take(count).map(NodeId) {
             let message = Message { transaction, say: say.clone() };
@@ -252,7 +250,7 @@ impl PaxosCommit {
         }
     }
 
-    /// Has a transaction done for a client.
+    /// Starts coordinating a client's transaction.
     fn coordinate(
         &mut self,
         id: RequestId,
@@ -270,12 +268,12 @@ impl PaxosCommit {
         self.prepare(transaction, at, effects);
     }
 
-    /// Asks all who take part whether they can.
+    /// Requests votes from all participants.
     fn prepare(&mut self, transaction: Transaction, at: Duration, effects: &mut Effects<Self>) {
         let Some(Client { parts, .. }) = self.clients.get(&transaction).cloned() else { return };
         let all: Vec<NodeId> = parts.keys().copied().collect();
         for (to, steps) in parts {
-            // A no from this node itself has decided it.
+            // This node's own no vote may already have aborted the transaction.
             if self.clients.contains_key(&transaction) {
                 self.tell(to, transaction, Say::Prepare { steps, parts: all.clone() }, at, effects);
             }
@@ -316,7 +314,7 @@ impl PaxosCommit {
         }
     }
 
-    /// A node is asked whether it can do its part.
+    /// Handles `Prepare` on a participant.
     fn promise(
         &mut self,
         from: NodeId,
@@ -326,7 +324,7 @@ impl PaxosCommit {
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
-        // A majority of acceptors is enough, unless one of them is gone.
+        // The first attempt contacts only a majority. Retransmissions go to all acceptors in case one is down.
         let mut acceptors = self.config.acceptors.into();
         if !self.promises.contains_key(&transaction) {
             match self.accounts.way(&steps, transaction) {
@@ -348,7 +346,7 @@ impl PaxosCommit {
         self.tell_acceptors(acceptors, transaction, &say, effects);
     }
 
-    /// An acceptor is asked for something.
+    /// Handles a phase 1a or 2a message on an acceptor.
     fn keep(&mut self, from: NodeId, transaction: Transaction, say: Say, effects: &mut Effects<Self>) {
         let before = self.kept.get(&transaction).cloned().unwrap_or_default();
         let (Say::Accept { ballot, .. } | Say::Ask { ballot }) = say else { return };
@@ -372,13 +370,13 @@ impl PaxosCommit {
             self.kept.insert(transaction, kept);
         }
         if let Some(say) = answer {
-            // The first ballot is the coordinator's, though others speak in it.
+            // The coordinator leads ballot 0, although participants send its proposals.
             let to = if ballot == 0 { transaction.by } else { from };
             self.journal.when_durable(Effect::Send { to, message: Message { transaction, say } }, effects);
         }
     }
 
-    /// Takes a ballot above another.
+    /// Starts a ballot higher than `above`.
     fn begin(
         &mut self,
         transaction: Transaction,
@@ -395,7 +393,7 @@ impl PaxosCommit {
         self.tell_acceptors(self.config.acceptors.into(), transaction, &Say::Ask { ballot: number }, effects);
     }
 
-    /// An acceptor has promised this node its ballot.
+    /// Handles an acceptor's promise.
     fn promised(
         &mut self,
         from: NodeId,
@@ -406,7 +404,7 @@ impl PaxosCommit {
     ) {
         let majority = self.config.majority();
         let Some(own) = self.ballots.get_mut(&transaction).filter(|own| own.number == ballot) else { return };
-        // Whoever comes later than a majority changes nothing any more.
+        // Propose exactly once, when the promises first reach a majority.
         if own.promises.len() >= majority || own.promises.insert(from, words).is_some() || own.promises.len() < majority
         {
             return;
@@ -418,7 +416,7 @@ impl PaxosCommit {
         self.tell_acceptors(self.config.acceptors.into(), transaction, &say, effects);
     }
 
-    /// This node knows how a transaction ends, and tells everybody.
+    /// Announces the outcome to the client and all participants.
     fn decide(
         &mut self,
         transaction: Transaction,
@@ -434,7 +432,7 @@ impl PaxosCommit {
         parts.into_iter().for_each(|to| self.tell(to, transaction, Say::Decide { commit }, at, effects));
     }
 
-    /// Does what was decided, and lets go of the accounts.
+    /// Applies the decision and releases the locks.
     fn carry_out(&mut self, transaction: Transaction, commit: bool) {
         self.over.insert(transaction, commit);
         if let Some(promise) = self.promises.remove(&transaction) {
@@ -442,7 +440,7 @@ impl PaxosCommit {
         }
     }
 
-    /// This node has heard how a transaction ends. Accounts may be free again: whoever has waited for some may try.
+    /// Applies and logs an outcome, then retries the transactions waiting for locks.
     fn end(&mut self, transaction: Transaction, commit: bool, at: Duration, effects: &mut Effects<Self>) {
         if self.over.contains_key(&transaction) {
             return;

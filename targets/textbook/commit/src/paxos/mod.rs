@@ -1,4 +1,4 @@
-//! Commitment that waits for nobody: the machine, and what it says of itself as a target.
+//! The `paxos-commit` target: non-blocking atomic commit.
 
 mod machine;
 

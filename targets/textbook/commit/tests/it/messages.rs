@@ -1,4 +1,4 @@
-//! Commitment on a network that loses nothing: what it costs, and what a dead coordinator blocks.
+//! Two-phase commit on a lossless network: message counts, and blocking after a coordinator crash.
 
 use std::time::Duration;
 
@@ -50,13 +50,13 @@ impl Cluster {
         self.step(node, Input::Request { id: RequestId(self.answers.len() as u64), request: Request(ask) });
     }
 
-    /// Time passes on all nodes.
+    /// Advances time and ticks all nodes.
     fn pass(&mut self, time: Duration) {
         self.network.at += time;
         (0..3).for_each(|node| self.step(node, Input::Timer(Tick)));
     }
 
-    /// Starts a node again with what it had on disk.
+    /// Restarts a node from its log.
     fn restart(&mut self, node: usize, unilateral: bool) {
         self.network.dead.remove(&node);
         self.network.nodes[node] = Commitment::new(&config(unilateral), NodeId(node as u16));
@@ -83,11 +83,11 @@ fn a_transfer_costs_four_messages_for_each_who_takes_part() {
     assert_eq!(cluster.answers, [Ok(vec![(1, 0), (2, 0)]), Ok(vec![(0, 0), (1, -5), (2, 5)])]);
 }
 
-/// Votes are in, nothing is decided, and the coordinator is dead. Returns what a read is told then, and what the accounts
-/// hold when everybody is back.
+/// Runs a transfer in which one vote is delayed. Returns the result of the next read, and the final sum of the
+/// balances.
 fn blocked(unilateral: bool) -> (Result<Vec<(u64, i64)>, Refusal>, i64) {
     let mut cluster = Cluster::new(unilateral);
-    // n3 has decided to commit, and dies before n2 hears of it.
+    // n3 coordinates, and n2 misses the first `Prepare`.
     cluster.network.dead = [1].into();
     cluster.ask(2, TRANSFER);
     cluster.network.dead.clear();
@@ -116,7 +116,7 @@ fn nothing_is_lost_when_votes_are_late() {
 fn a_dead_coordinator_blocks_until_it_is_back_unless_somebody_gives_up() {
     for (unilateral, expected) in [(false, 0), (true, 5)] {
         let mut cluster = Cluster::new(unilateral);
-        // n1 and n2 vote; n1, which coordinates and has account 0, dies as soon as it has decided: n2 never hears.
+        // n1 coordinates and owns account 0. Both nodes vote, and n1 crashes after deciding but before notifying n2.
         let now = cluster.network.now();
         let mut effects = Effects::default();
         let ask = Request(Ask::Transfer { from: 1, to: 0, amount: 5 });
@@ -129,7 +129,7 @@ fn a_dead_coordinator_blocks_until_it_is_back_unless_somebody_gives_up() {
                 _ => {}
             }
         }
-        // What it sends waits for its disk.
+        // Messages are held until the log is durable.
         cluster.network.nodes[0].step(Input::Durable { through: u64::MAX }, now, &mut effects);
         for effect in effects.drain() {
             if let Effect::Send { message, .. } = effect {

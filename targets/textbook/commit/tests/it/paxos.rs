@@ -1,4 +1,4 @@
-//! Commitment by consensus on a network that loses nothing: what it costs, and whom nobody has to wait for.
+//! Paxos Commit on a lossless network: message counts, and progress despite crashes.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn ask(network: &mut Network<PaxosCommit>, node: usize, ask: Ask) -> Done {
     network.step([(node, Input::Request { id: RequestId(0), request: Request(ask) })])
 }
 
-/// Time passes on all nodes.
+/// Advances time and ticks all nodes.
 fn pass(network: &mut Network<PaxosCommit>, time: Duration) -> Done {
     network.at += time;
     let all = 0..network.nodes.len();
@@ -39,7 +39,7 @@ fn answers(done: &Done) -> Vec<Result<Vec<(u64, i64)>, Refusal>> {
 #[test]
 fn it_costs_as_many_messages_as_the_paper_says() {
     for (parts, faulty) in [(1, 0), (2, 0), (2, 1), (3, 1), (5, 1), (5, 2), (8, 3)] {
-        // Everybody but the first has an account that is asked for; clients' questions are no messages between nodes.
+        // Every node except the coordinator participates. Client requests do not count as messages.
         let mut network = cluster(parts + 1, 2 * faulty + 1);
         let done = ask(&mut network, 0, Ask::Read((1..=parts.into()).collect()));
         assert!(matches!(&answers(&done)[..], [Ok(held)] if held.len() == usize::from(parts)), "{done:?}");
@@ -48,7 +48,8 @@ fn it_costs_as_many_messages_as_the_paper_says() {
     }
 }
 
-/// n1 has a transfer from n2 to n3 done, and dies when it has asked these. What the accounts hold in the end.
+/// n1 coordinates a transfer from n2 to n3, and crashes after `Prepare` has reached only `prepared`. Returns the final
+/// balances.
 fn without_coordinator(heard: &[NodeId]) -> Result<Vec<(u64, i64)>, Refusal> {
     let mut network = cluster(3, 3);
     let (now, mut effects) = (network.now(), Effects::default());
@@ -71,9 +72,9 @@ fn without_coordinator(heard: &[NodeId]) -> Result<Vec<(u64, i64)>, Refusal> {
 
 #[test]
 fn nobody_waits_for_a_dead_coordinator() {
-    // All have promised, and acceptors know of it.
+    // All participants voted yes, and the acceptors have the votes.
     assert_eq!(without_coordinator(&[NodeId(1), NodeId(2)]), Ok(vec![(1, -5), (2, 5)]));
-    // One was never asked.
+    // One participant never received `Prepare`.
     assert_eq!(without_coordinator(&[NodeId(1)]), Ok(vec![(1, 0), (2, 0)]));
 }
 

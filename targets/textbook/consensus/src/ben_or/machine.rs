@@ -1,17 +1,17 @@
-//! The machine: M. Ben-Or, "Another Advantage of Free Choice: Completely Asynchronous Agreement Protocols" (1983), the
-//! protocol for nodes that stop.
+//! The crash-fault protocol of M. Ben-Or, "Another Advantage of Free Choice: Completely Asynchronous Agreement
+//! Protocols" (1983).
 //!
-//! Nodes decide between 0 and 1, in rounds. In each they **report** their preference and wait for all but as many as may
-//! fail; who hears of one value from more than half of all nodes **proposes** it, the others propose nothing. Who is told
-//! of more proposals than may fail decides; who is told of any prefers that from then on; and whoever is told of none
-//! tosses a **coin**.
+//! Nodes decide between 0 and 1 in rounds, tolerating f failures. In each round they **report** their preference and
+//! wait for n - f reports. A node that sees one value from a majority of all nodes **proposes** it; the others propose
+//! nothing. A node that receives more than f proposals of a value decides it. With at least one it adopts the value,
+//! and with none it tosses a **coin**.
 //!
-//! Fischer, Lynch and Paterson have shown (1985) that no protocol without chance can always decide where messages take as
-//! long as they like. Here one sees it: with `coin: false` nodes keep their preference instead, and if they are split
-//! evenly, they are so for ever. With it they agree sooner or later, with probability 1. They never disagree.
+//! Fischer, Lynch and Paterson (1985) proved that no deterministic protocol always terminates in an asynchronous
+//! network. `coin: false` demonstrates this: nodes keep their preference, so an even split lasts forever. With the coin
+//! they terminate with probability 1. Agreement holds in both cases.
 //!
-//! What a node has said it says again whenever it is asked, in every life: it is on disk before it is said. Who doesn't
-//! get on repeats himself, and is told what he has missed.
+//! Votes are durable before they are sent, so a restarted node repeats the same votes. A stalled node retransmits, and
+//! its peers respond with the votes that it missed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,62 +29,62 @@ use crate::waiting::Waiting;
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether there is a coin.
+    /// Whether nodes break ties with a coin toss.
     pub coin: bool,
-    /// What coins fall by.
+    /// Seeds the coin tosses.
     pub seed: u64,
-    /// How long a node waits for others before it repeats itself.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for a decision before it is told to ask again.
+    /// The timeout after which a client gets `Undecided`.
     pub wait: Duration,
 }
 
-/// So many rounds follow each other as quickly as messages do.
+/// The number of rounds that run at network speed before throttling starts.
 const SOON: u32 = 16;
 
-/// What a node says about a thing in a round.
+/// The payload of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Say {
-    /// Its preference.
+    /// The sender's preference.
     Report(bool),
-    /// What more than half prefer, if it knows of that.
+    /// The majority's preference, if the sender saw one.
     Propose(Option<bool>),
-    /// What is decided. The round doesn't matter.
+    /// The decided value, which is independent of the round.
     Decided(bool),
 }
 
-/// What nodes say to each other, and have on disk.
+/// A message between nodes, also used as the log record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// About which thing.
+    /// The consensus instance.
     pub thing: Thing,
-    /// In which round, from zero.
+    /// The zero-based round.
     pub round: u32,
-    /// What.
+    /// The payload.
     pub say: Say,
-    /// Whether the sender is in this round, and wants to know what others said in it. Otherwise it only tells one who is.
+    /// True if the sender is in this round and needs the receiver's votes for it. False in a catch-up response.
     pub asks: bool,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// What nodes said in one round.
+/// The votes received in one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Round {
     reports: BTreeMap<NodeId, bool>,
     proposals: BTreeMap<NodeId, Option<bool>>,
 }
 
-/// What a node knows of a thing that is not decided.
+/// The state of an undecided instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Open {
-    /// Shared, because an adversary tries each message on a copy of the node, and there may be no end of them.
+    /// Reference-counted because the adversary clones the node for each message, and the number of rounds is unbounded.
     rounds: Vec<Arc<Round>>,
-    /// When it last said something.
+    /// The time of the last broadcast.
     spoke: Duration,
 }
 
@@ -164,7 +164,7 @@ impl BenOr {
         (0..self.config.nodes).map(NodeId).filter(move |node| *node != me)
     }
 
-    /// How many nodes may fail.
+    /// The number of tolerated failures.
     fn faulty(&self) -> usize {
         usize::from((self.config.nodes - 1) / 2)
     }
@@ -173,7 +173,7 @@ impl BenOr {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    /// Says something to all, and keeps it.
+    /// Logs and broadcasts a message.
     fn say(&mut self, message: Message, at: Duration, effects: &mut Effects<Self>) {
         self.hears(self.me, &message);
         if let Some(open) = self.open.get_mut(&message.thing) {
@@ -185,7 +185,7 @@ impl BenOr {
         }
     }
 
-    /// Notes what somebody said. What one says first in a round counts.
+    /// Records a vote. Only a node's first vote of each kind in a round counts.
     fn hears(&mut self, who: NodeId, Message { thing, round, say, .. }: &Message) {
         if let Say::Decided(value) = say {
             self.open.remove(thing);
@@ -207,7 +207,7 @@ impl BenOr {
         }
     }
 
-    /// Begins, if it has not begun.
+    /// Reports `value` in round 0, unless this node has already started the instance.
     fn prefer(&mut self, thing: &Thing, value: bool, at: Duration, effects: &mut Effects<Self>) {
         let begun = self.open.get(thing).is_some_and(|open| open.rounds[0].reports.contains_key(&self.me));
         if !begun {
@@ -215,7 +215,7 @@ impl BenOr {
         }
     }
 
-    /// The round that this node is in, and what it said last in it.
+    /// This node's latest message in its current round.
     fn last(&self, thing: &Thing) -> Option<Message> {
         let open = self.open.get(thing)?;
         let round = open.rounds.iter().rposition(|round| round.reports.contains_key(&self.me))?;
@@ -227,7 +227,7 @@ impl BenOr {
         Some(Message { thing: thing.clone(), round: round as u32, say, asks: true })
     }
 
-    /// Does whatever has become possible. Nodes that are still split after [`SOON`] rounds take their time.
+    /// Advances as far as the received votes allow. Rounds after the first [`SOON`] are throttled.
     fn go_on(&mut self, thing: &Thing, at: Duration, effects: &mut Effects<Self>) {
         let (all, faulty) = (usize::from(self.config.nodes), self.faulty());
         while let Some(Message { round, say, .. }) = self.last(thing) {
@@ -273,7 +273,7 @@ impl BenOr {
         Seed(self.config.seed).derive(thing).decide(&[self.me.0.into(), round.into()]).chance(0.5)
     }
 
-    /// Tells clients what is decided.
+    /// Sends the decision to the waiting clients.
     fn tell(&mut self, thing: &Thing, effects: &mut Effects<Self>) {
         let Some(value) = self.decided.get(thing).map(|value| i64::from(*value)) else { return };
         for id in self.waiting.of(thing) {
@@ -295,12 +295,12 @@ impl BenOr {
                 self.journal.append(message, effects);
                 return self.tell(&thing, effects);
             }
-            // Whoever has no preference of its own takes the first that it hears of.
+            // A node without a preference adopts the first value that it receives.
             Say::Report(value) | Say::Propose(Some(value)) => self.prefer(&thing, value, at, effects),
             Say::Propose(None) => {}
         }
         self.go_on(&thing, at, effects);
-        // Who is behind needs to know what was said then.
+        // Send a lagging peer this node's votes for the peer's round.
         if let Some(own) = self.last(&thing).filter(|_| message.asks)
             && own.round > message.round
             && let Some(Round { reports, proposals }) =

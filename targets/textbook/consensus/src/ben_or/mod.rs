@@ -1,4 +1,4 @@
-//! Agreement by votes and coins: the machine, and what it says of itself as a target.
+//! The `ben-or` target: randomized binary consensus.
 
 mod machine;
 

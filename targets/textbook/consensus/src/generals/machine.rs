@@ -1,20 +1,20 @@
-//! The machine: L. Lamport, R. Shostak and M. Pease, "The Byzantine Generals Problem" (1982).
+//! L. Lamport, R. Shostak and M. Pease, "The Byzantine Generals Problem" (1982).
 //!
-//! For each thing one node is the commander, who gives the order that a client proposed to all others; they pass it on, and
-//! at a fixed time everybody does what it makes of what it has heard: the order, or nothing.
+//! Each instance has a commander, which sends a client's proposal to all other nodes as an order. They relay it, and
+//! after a fixed number of rounds each node decides on an order or on none.
 //!
-//! - **Oral messages** (OM(m), section 3). Every order is passed on m times, so that one hears what a says that b says that
-//!   the commander says; the majority counts, from the innermost on. n nodes stand f liars if n > 3f, with m = f.
-//! - **Signed messages** (SM(m), section 4; D. Dolev and H. R. Strong, "Authenticated Algorithms for Byzantine Agreement",
-//!   1983). Nobody can change what others signed. An order is passed on if it is new and has as many signatures as rounds
-//!   have passed; who ends up with one order obeys it. n nodes stand any number f of liars, with f + 1 rounds. With f rounds
-//!   the last liar in a chain can tell one and not the other.
+//! - **Oral messages** (OM(m), section 3). Every order is relayed m times, and nodes take a recursive majority over the
+//!   relay paths. With m = f, n nodes tolerate f traitors if n > 3f.
+//! - **Signed messages** (SM(m), section 4; D. Dolev and H. R. Strong, "Authenticated Algorithms for Byzantine
+//!   Agreement", 1983). Signed orders cannot be altered. An order is relayed if it is new and has one signature per
+//!   elapsed round. A node that ends with exactly one order obeys it. f + 1 rounds tolerate any number f of traitors.
+//!   With only f rounds, the last traitor in a chain can relay to some nodes and not to others.
 //!
-//! A **liar** tells every other node what it should, and the rest that there is no order. It serves no clients.
+//! A **traitor** sends the correct order to every second node, and no order to the rest. It serves no clients.
 //!
-//! All of it rests on **rounds**: what is late doesn't count. Nodes tell their ends by their wall clocks. A node that was
-//! restarted takes no part in what began before; and a commander has on disk what he has given orders about. The
-//! first round begins when he has: rounds are time for messages, and no disk is waited for in them.
+//! Both algorithms assume synchronous **rounds**, timed by the wall clock, and ignore late messages. A restarted node
+//! ignores instances that began before its restart. A commander logs each instance before issuing its order, and the
+//! first round starts once that record is durable, so disk latency does not shorten a round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,54 +30,54 @@ use crate::waiting::Waiting;
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many of them lie: the last ones.
+    /// The number of traitors, which have the highest node ids.
     pub traitors: u16,
     /// Whether messages are signed.
     pub signed: bool,
-    /// How many rounds there are.
+    /// The number of rounds.
     pub rounds: u16,
-    /// How long each is.
+    /// The duration of a round.
     pub round: Duration,
-    /// How long a client waits for a decision before it is told to ask again.
+    /// The timeout after which a client gets `Undecided`.
     pub wait: Duration,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// To the commander: a client proposes this.
+    /// Forwards a client's proposal to the commander.
     Ask {
-        /// About what.
+        /// The consensus instance.
         thing: Thing,
         /// The proposal.
         value: i64,
     },
-    /// An order, as it came here.
+    /// An original or relayed order.
     Order {
-        /// About what.
+        /// The consensus instance.
         thing: Thing,
-        /// When it was given.
+        /// The wall-clock time at which the commander issued the order.
         given: Duration,
-        /// What to do; nothing, if there is none.
+        /// The ordered value, or `None` for no order.
         order: Option<i64>,
-        /// Who gave it, and who passed it on, one after the other.
+        /// The commander, followed by each relaying node.
         path: Vec<NodeId>,
     },
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// What a node has heard about a thing.
+/// The orders received for an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Heard {
     given: Duration,
-    /// By the ways on which it came.
+    /// The orders by relay path.
     orders: BTreeMap<Vec<NodeId>, Option<i64>>,
-    /// Which of them were passed on, of signed ones.
+    /// The signed orders already relayed.
     passed: BTreeSet<i64>,
 }
 
@@ -87,11 +87,11 @@ pub struct Generals {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    /// When it was started, by its wall clock.
+    /// The node's start time on its wall clock.
     started: Duration,
-    /// What it gave orders about in earlier lives.
+    /// The instances that this node commanded in earlier incarnations.
     forgotten: BTreeSet<Thing>,
-    /// Orders that it gives as soon as its log is durable up to their places.
+    /// Orders to issue once durable, as (journal position, value).
     intended: BTreeMap<Thing, (u64, i64)>,
     waiting: Waiting,
     /// Clients' proposals that the commander may not have heard of.
@@ -172,7 +172,7 @@ impl Generals {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    /// Who gives the order about a thing.
+    /// The commander of an instance.
     fn commander(&self, thing: &Thing) -> NodeId {
         in_turn(thing, 0, self.config.nodes)
     }
@@ -185,7 +185,7 @@ impl Generals {
         effects.send(commander, Message::Ask { thing: thing.clone(), value });
     }
 
-    /// Writes down that an order is given, if it has not been.
+    /// Logs the intent to issue an order, if the instance is new.
     fn intend(&mut self, thing: Thing, value: i64, effects: &mut Effects<Self>) {
         let known = self.intended.contains_key(&thing)
             || self.heard.contains_key(&thing)
@@ -198,7 +198,7 @@ impl Generals {
         }
     }
 
-    /// Gives the orders that are on disk.
+    /// Issues the orders whose log records are durable.
     fn command(&mut self, now: Reading, effects: &mut Effects<Self>) {
         let durable = self.journal.durable_position();
         let (ready, later) = std::mem::take(&mut self.intended).into_iter().partition(|(_, (at, _))| *at <= durable);
@@ -214,7 +214,7 @@ impl Generals {
         }
     }
 
-    /// Tells everybody an order on whose way he is not. A liar tells half of them.
+    /// Sends an order to every node that is not on its path. A traitor sends `None` to half of them.
     fn pass(&self, thing: &Thing, given: Duration, order: Option<i64>, path: Vec<NodeId>, effects: &mut Effects<Self>) {
         for to in (0..self.config.nodes).map(NodeId).filter(|node| !path.contains(node)) {
             let order = order.filter(|_| !self.lies() || to.0 % 2 == 1);
@@ -250,7 +250,7 @@ impl Generals {
             return;
         }
         heard.orders.insert(path.clone(), order);
-        // Of signed orders two are enough: with those nobody obeys.
+        // Two distinct signed orders make every node decide on none, so more need not be relayed.
         let passes = match (signed, order) {
             (false, _) => true,
             (true, Some(order)) => heard.passed.len() < 2 && heard.passed.insert(order),
@@ -262,7 +262,7 @@ impl Generals {
         }
     }
 
-    /// What the orders say that came on a way or were passed on from there.
+    /// The recursive majority of the orders received through `path` and its extensions.
     fn majority(&self, orders: &BTreeMap<Vec<NodeId>, Option<i64>>, path: &mut Vec<NodeId>) -> Option<i64> {
         let direct = orders.get(path).copied().flatten();
         if path.len() >= self.config.rounds.into() {
@@ -303,7 +303,7 @@ impl Generals {
             self.asked.remove(&thing);
             self.decided.insert(thing, order);
         }
-        // The commander may not have heard that an order is wanted.
+        // Retransmit proposals that the commander may have missed.
         let silent = self.asked.iter().filter(|(thing, _)| !self.heard.contains_key(*thing));
         for (thing, value) in silent.map(|(thing, value)| (thing.clone(), *value)).collect::<Vec<_>>() {
             self.ask(&thing, value, effects);

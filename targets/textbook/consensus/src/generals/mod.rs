@@ -1,4 +1,4 @@
-//! Orders among generals of whom some lie: the machine, and what it says of itself as a target.
+//! The `generals` target: synchronous Byzantine agreement.
 
 mod machine;
 

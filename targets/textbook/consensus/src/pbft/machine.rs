@@ -1,21 +1,23 @@
-//! The machine: M. Castro and B. Liskov, "Practical Byzantine Fault Tolerance" (1999).
+//! M. Castro and B. Liskov, "Practical Byzantine Fault Tolerance" (1999).
 //!
-//! Nodes agree about each thing in **views**, and each view has a primary. It tells all others what a client proposed
-//! (*pre-prepare*); they tell each other what they were told (*prepare*); and who has heard the same from a **quorum** says
-//! so (*commit*). What a quorum says so of is decided. Two quorums share a loyal node, whatever the liars do: with 3f + 1
-//! nodes and f liars 2f + 1 are one.
+//! Each instance proceeds in **views**, each with a primary. The primary broadcasts a client's proposal
+//! (*pre-prepare*), and the others echo it (*prepare*). A node with a **quorum** of matching prepares broadcasts a
+//! *commit*, and a quorum of commits decides. Any two quorums share a loyal node: with 3f + 1 nodes and f traitors, a
+//! quorum is 2f + 1.
 //!
-//! Who waits too long goes on to the next view, and says what it was prepared for. The next primary begins when a quorum is
-//! there, must propose what was prepared last among them, and shows everybody what they said.
+//! A node that times out moves to the next view and reports its prepared value. The new primary waits for a quorum of
+//! these view changes, must propose the most recently prepared value among them, and includes them as proof.
 //!
-//! A **liar** hears everything and waits for nothing: in every view it tells each node by lot that it is for the proposal,
-//! for nothing at all, or no word; and it never was prepared. All liars tell one node the same story. They serve no clients.
+//! A **traitor** does not wait for quorums. In every view it randomly sends each node votes for the proposal, votes for
+//! the null value, or nothing, and it claims never to have prepared. All traitors send the same votes to a given node.
+//! They serve no clients.
 //!
-//! Simpler than in the paper:
-//! - A message's sender is known, and a liar doesn't change what it passes on of others. The paper has signatures for that.
-//! - Each thing has views of its own, instead of a place in one log. So there are neither checkpoints nor watermarks, and
-//!   nodes remember everything.
-//! - Clients believe the one node that they ask, and liars turn them away. The paper has them wait for f + 1 equal answers.
+//! Simplifications from the paper:
+//! - Senders are authentic, and traitors do not alter the messages that they relay. The paper uses signatures for this.
+//! - Each instance has its own views instead of a slot in a shared log. There are no checkpoints or watermarks, so
+//!   nodes retain all state.
+//! - Clients trust a single node, and traitors refuse their requests. In the paper, clients wait for f + 1 matching
+//!   replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,108 +34,108 @@ use crate::waiting::Waiting;
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many of them lie: the last ones.
+    /// The number of traitors, which have the highest node ids.
     pub traitors: u16,
-    /// Whether it takes a quorum that is prepared to decide something, and not only one node that is.
+    /// Whether the commit phase is required. If false, a node decides as soon as it is prepared.
     pub commit: bool,
-    /// What liars choose by.
+    /// Seeds the traitors' choices.
     pub seed: u64,
-    /// How long a node waits for others before it repeats itself.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for a decision before it is told to ask again.
+    /// The timeout after which a client gets `Undecided`.
     pub wait: Duration,
 }
 
-/// How many liars so many nodes stand.
+/// The number of traitors that a cluster of `nodes` tolerates.
 fn faulty(nodes: u16) -> usize {
     usize::from(nodes - 1) / 3
 }
 
-/// So many that any two such groups have more nodes in common than there may be liars.
+/// The smallest size for which any two quorums share a loyal node.
 pub(super) fn quorum(nodes: u16) -> usize {
     (usize::from(nodes) + faulty(nodes)) / 2 + 1
 }
 
-/// What is to be done: what a client proposed, or nothing.
+/// A client's proposed value, or the null value.
 pub type Order = Option<i64>;
 
-/// What a node heard last from a quorum, and in which view.
+/// The latest view and value for which a node has a prepare quorum.
 pub type Prepared = Option<(u32, Order)>;
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// About which thing.
+    /// The consensus instance.
     pub thing: Thing,
-    /// In which view.
+    /// The view.
     pub view: u32,
-    /// What.
+    /// The payload.
     pub say: Say,
 }
 
-/// What is said in a view.
+/// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Say {
-    /// A client proposes this; what have you said about it?
+    /// Forwards a client's proposal and requests retransmission of the receiver's messages.
     Ask(Order),
-    /// From the primary: do this. After the first view with what a quorum was prepared for when it came to this one.
+    /// The primary's pre-prepare. After view 0, includes a quorum of view changes as proof.
     Propose(Order, Vec<(NodeId, Prepared)>),
-    /// The primary told me this.
+    /// The sender accepted this pre-prepare.
     Prepare(Order),
-    /// A quorum was told this.
+    /// The sender has a prepare quorum for this value.
     Commit(Order),
-    /// I have come to this view, and was prepared for that.
+    /// The sender entered this view with this prepared value.
     Change(Prepared),
-    /// This is decided, in whichever view.
+    /// The decided value, which is independent of the view.
     Decided(Order),
 }
 
-/// Where a node stands with a thing: what it must not forget.
+/// A node's persistent state for an instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stand {
-    /// It has said nothing in a later view.
+    /// The highest view in which the node has participated.
     view: u32,
-    /// What it said there that it was told.
+    /// The pre-prepare accepted in `view`.
     told: Option<Order>,
     prepared: Prepared,
     decided: Option<Order>,
 }
 
-/// What is on disk: the last record of a thing counts.
+/// A log record. Supersedes earlier records for the same instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// Which thing.
+    /// The consensus instance.
     pub thing: Thing,
-    /// Where the node stands with it.
+    /// The persistent state.
     pub stand: Stand,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// What a node knows of a thing.
+/// A node's state for an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Matter {
     stand: Stand,
-    /// What a client proposes.
+    /// The first client proposal received.
     wanted: Order,
-    /// Who said the same.
+    /// The senders of each distinct vote.
     heard: BTreeMap<(u32, Say), BTreeSet<NodeId>>,
-    /// To which view each node has come, and what it was prepared for.
+    /// Each node's latest view change: its view and prepared value.
     changes: BTreeMap<NodeId, (u32, Prepared)>,
-    /// Why this node's own proposal is the right one.
+    /// The view changes that justify this node's own pre-prepare.
     because: Vec<(NodeId, Prepared)>,
-    /// When a quorum was last missing in the view, or it began.
+    /// The start of the view timeout. Reset until a quorum has entered the view.
     since: Duration,
-    /// When the node last repeated itself.
+    /// The time of the last retransmission.
     spoke: Duration,
 }
 
 impl Matter {
-    /// Notes what somebody said.
+    /// Records a received message.
     fn hear(&mut self, who: NodeId, view: u32, say: &Say) {
         let (view, say) = match say {
             Say::Ask(order) => {
@@ -152,13 +154,13 @@ impl Matter {
         self.heard.entry((view, say)).or_default().insert(who);
     }
 
-    /// What the nodes in a view were prepared for when they came there.
+    /// The view changes received for `view`.
     fn arrived(&self, view: u32) -> Vec<(NodeId, Prepared)> {
         let there = self.changes.iter().filter(|(_, (there, _))| *there == view);
         there.map(|(node, (_, prepared))| (*node, *prepared)).collect()
     }
 
-    /// The latest view to which more nodes have come than may be liars.
+    /// The highest view that more than `faulty` nodes have reached.
     fn overtaken(&self, faulty: usize) -> Option<u32> {
         let mut views: Vec<u32> = self.changes.values().map(|(view, _)| *view).collect();
         views.sort_unstable_by(|a, b| b.cmp(a));
@@ -166,7 +168,7 @@ impl Matter {
     }
 }
 
-/// What the next primary has to propose by what others were prepared for, if by anything.
+/// The value that a new primary must propose given these view changes, if any.
 fn bound(because: &[(NodeId, Prepared)]) -> Option<Order> {
     because.iter().filter_map(|(_, prepared)| *prepared).max().map(|(_, order)| order)
 }
@@ -237,7 +239,7 @@ impl Machine for Pbft {
 
     fn could_say(&self, Message { thing, view, say }: &Message) -> bool {
         let Some(matter) = self.matters.get(thing) else { return false };
-        // Clients sign what they propose, and nodes what they were prepared for.
+        // Client proposals and prepared values are signed, so they cannot be forged.
         let proposed = |order: &Order| {
             let said =
                 |(_, say): &(u32, Say)| matches!(say, Say::Prepare(o) | Say::Commit(o) | Say::Decided(o) if o == order);
@@ -275,13 +277,13 @@ impl Pbft {
         effects.respond(id, Response { node: self.me, result });
     }
 
-    /// A thing, which a node may hear of for the first time.
+    /// Returns an instance's state, creating it if necessary.
     fn matter(&mut self, thing: &Thing, at: Duration) -> &mut Matter {
         let new = || Matter { since: at, spoke: at, ..Matter::default() };
         self.matters.entry(thing.clone()).or_insert_with(new)
     }
 
-    /// Says something to all others, once it is on disk where this node stands.
+    /// Broadcasts a message once the log is durable.
     fn tell(&mut self, thing: &Thing, say: &Say, effects: &mut Effects<Self>) {
         let view = self.matters[thing].stand.view;
         for to in (0..self.config.nodes).map(NodeId).filter(|node| *node != self.me) {
@@ -290,7 +292,7 @@ impl Pbft {
         }
     }
 
-    /// Stands somewhere else, and says so.
+    /// Persists a new state and broadcasts the corresponding message.
     fn stand(&mut self, thing: &Thing, stand: Stand, say: &Say, effects: &mut Effects<Self>) {
         if let Some(matter) = self.matters.get_mut(thing) {
             matter.stand = stand;
@@ -300,7 +302,7 @@ impl Pbft {
         self.tell(thing, say, effects);
     }
 
-    /// All that this node has to say about a thing in the present view.
+    /// This node's messages for an instance in its current view.
     fn says(&self, thing: &Thing) -> Vec<Say> {
         let Some(Matter { stand, because, .. }) = self.matters.get(thing) else { return Vec::new() };
         let Stand { view, told, prepared, decided } = *stand;
@@ -347,7 +349,7 @@ impl Pbft {
         self.go_on(&thing, at, effects);
     }
 
-    /// Comes to a later view.
+    /// Enters a later view.
     fn enter(&mut self, thing: &Thing, view: u32, at: Duration, effects: &mut Effects<Self>) {
         let matter = self.matter(thing, at);
         matter.since = at;
@@ -355,7 +357,7 @@ impl Pbft {
         self.stand(thing, stand, &Say::Change(stand.prepared), effects);
     }
 
-    /// Does whatever has become possible, one thing after the other.
+    /// Takes every enabled step in order: view change, pre-prepare, commit and decision.
     fn go_on(&mut self, thing: &Thing, at: Duration, effects: &mut Effects<Self>) {
         let (faulty, quorum) = (faulty(self.config.nodes), quorum(self.config.nodes));
         let Some(matter) = self.matters.get(thing) else { return };
@@ -405,7 +407,7 @@ impl Pbft {
         }
     }
 
-    /// Repeats what others may have missed, and loses patience with a primary: twice as much of it in each view.
+    /// Retransmits, and changes view on a timeout. The timeout doubles with each view.
     fn tick(&mut self, at: Duration, effects: &mut Effects<Self>) {
         for id in self.waiting.over(at) {
             self.respond(id, Err(Refusal::Undecided), effects);
@@ -433,7 +435,7 @@ impl Pbft {
         }
     }
 
-    /// A liar hears something.
+    /// Handles a message as a traitor.
     fn lie(&mut self, from: NodeId, Message { thing, view, say }: Message, at: Duration, effects: &mut Effects<Self>) {
         let Config { nodes, seed, .. } = self.config;
         let quorum = quorum(nodes);
@@ -447,7 +449,7 @@ impl Pbft {
             self.stand(&thing, Stand { view, ..Stand::default() }, &Say::Change(None), effects);
         }
         let Some(matter) = self.matters.get_mut(&thing) else { return };
-        // Those who were not prepared leave it the choice.
+        // Prefer view changes without a prepared value, which leave the traitor free to choose.
         let mut because = matter.arrived(view);
         because.sort_by_key(|(_, prepared)| *prepared);
         because.truncate(quorum);

@@ -1,4 +1,4 @@
-//! Agreement by quorums that liars can't split: the machine, and what it says of itself as a target.
+//! The `pbft` target: Practical Byzantine Fault Tolerance.
 
 mod machine;
 
@@ -65,7 +65,7 @@ impl Target for Kit {
         Ok(Facts {
             groups: vec![Group::servers(nodes)],
             roles: &["loyal", "traitor"],
-            // Liars help nobody.
+            // Traitors cannot be relied on to complete a quorum.
             quorum: Some(machine::quorum(nodes) as u16).filter(|_| traitors == 0 && options.flag("commit")),
             liars: (nodes.saturating_sub(1) / 3).saturating_sub(traitors),
             promises: "loyal nodes all decide on the same, and it is what somebody proposed, or nothing".into(),

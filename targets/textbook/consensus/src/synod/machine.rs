@@ -1,17 +1,17 @@
-//! The machine: L. Lamport, "Paxos Made Simple" (2001), section 2, with each role on nodes of its own.
+//! Single-decree Paxos with one role per node: L. Lamport, "Paxos Made Simple" (2001), section 2.
 //!
-//! - A **proposer** asks the acceptors to promise it a ballot. If a majority does, it proposes the value that was accepted
-//!   in the highest ballot that they tell it of; only if there is none, its client's. It never uses a ballot twice, so it
-//!   has on disk how often it was started.
-//! - An **acceptor** promises the highest ballot that it hears of, and accepts what is proposed in no lower one. It has
-//!   both on disk before it says so. With `durable: false` it has not: after a restart it breaks its promises.
-//! - A **learner** knows what is decided when a majority has accepted it in one ballot, and tells the proposers.
+//! - A **proposer** asks the acceptors to promise a ballot. With a majority, it proposes the value accepted in the
+//!   highest reported ballot, or its client's value if there is none. It persists its incarnation number so that it
+//!   never reuses a ballot.
+//! - An **acceptor** promises the highest ballot that it has seen, and accepts proposals in no lower ballot. It
+//!   persists both before responding. With `durable: false`, a restart makes it break its promises.
+//! - A **learner** learns a value once a majority has accepted it in one ballot, and notifies the proposers.
 //!
-//! Two proposers can keep each other from ever getting through. So who was pushed aside waits, one longer than the
-//! other; with `back_off: false` it doesn't.
+//! Duelling proposers can livelock, so a preempted proposer backs off for a node-specific time, unless `back_off` is
+//! false.
 //!
-//! Whatever is lost is not repeated: who hears nothing for `retry_after` begins another ballot, which is always safe.
-//! What was decided is kept for ever.
+//! Messages are not retransmitted. After `retry_after` a proposer starts a new ballot, which is always safe. Decisions
+//! are retained forever.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,19 +27,19 @@ use crate::waiting::Waiting;
 /// The configuration of all nodes. Proposers come first, then acceptors, then learners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many proposers there are.
+    /// The number of proposers.
     pub proposers: u16,
-    /// How many acceptors.
+    /// The number of acceptors.
     pub acceptors: u16,
-    /// How many learners.
+    /// The number of learners.
     pub learners: u16,
-    /// Whether acceptors keep on disk what they say.
+    /// Whether acceptors persist their promises and accepted values.
     pub durable: bool,
-    /// Whether a proposer that was pushed aside waits.
+    /// Whether a preempted proposer backs off.
     pub back_off: bool,
-    /// How long a proposer hears nothing before it tries again.
+    /// The timeout after which a proposer starts a new ballot.
     pub retry_after: Duration,
-    /// How long a client waits for a decision before it is told to ask again.
+    /// The timeout after which a client gets `Undecided`.
     pub wait: Duration,
 }
 
@@ -65,62 +65,63 @@ impl Config {
     }
 }
 
-/// What was accepted last: in which ballot, and what.
+/// The last accepted ballot and value.
 pub type Accepted = Option<(u64, i64)>;
 
-/// What nodes say to each other, each about one thing.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// Which.
+    /// The consensus instance.
     pub thing: Thing,
-    /// In which ballot.
+    /// The ballot.
     pub ballot: u64,
-    /// What.
+    /// The payload.
     pub say: Say,
 }
 
-/// What is said in a ballot.
+/// The payload of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Say {
-    /// To an acceptor: promise me this ballot.
+    /// Phase 1a: requests a promise.
     Prepare,
-    /// To a proposer: I do, and accepted this before.
+    /// Phase 1b: a promise, with the last accepted value.
     Promise(Accepted),
-    /// To a proposer: I have promised this higher one to another.
+    /// A rejection. The message's ballot is the higher one that the acceptor has promised.
     Behind,
-    /// To an acceptor: accept this.
+    /// Phase 2a: proposes a value.
     Accept(i64),
-    /// To a learner: I have.
+    /// Phase 2b: notifies a learner of an accepted value.
     Accepted(i64),
-    /// To a proposer: this is decided.
+    /// Notifies a proposer of the decision.
     Decided(i64),
 }
 
-/// What an acceptor has on disk: the last record of a thing counts. A proposer has one for each of its lives.
+/// An acceptor's state, which supersedes earlier records for the instance. A proposer writes one record per
+/// incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// Which thing.
+    /// The consensus instance.
     pub thing: Thing,
-    /// The ballot that it promised.
+    /// The promised ballot.
     pub promised: u64,
-    /// What it accepted last.
+    /// The last accepted ballot and value.
     pub accepted: Accepted,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
 /// A proposer's ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Ballot {
-    /// What its client wants.
+    /// The client's proposal.
     value: i64,
     number: u64,
     promises: BTreeMap<NodeId, Accepted>,
-    /// Whether something was proposed in it.
+    /// Whether phase 2 has started.
     proposed: bool,
-    /// When to begin another.
+    /// The deadline for starting a new ballot.
     again: Duration,
 }
 
@@ -131,13 +132,13 @@ pub struct Synod {
     me: NodeId,
     journal: Journal<Self>,
     waiting: Waiting,
-    /// How often a proposer was started.
+    /// The proposer's incarnation number.
     lives: u64,
-    /// Its ballots.
+    /// The proposer's current ballot for each instance.
     ballots: BTreeMap<Thing, Ballot>,
-    /// What an acceptor promised and accepted.
+    /// The acceptor's promised ballot and accepted value for each instance.
     said: BTreeMap<Thing, (u64, Accepted)>,
-    /// Who told a learner that it accepted something, in the highest ballot of which it knows.
+    /// The learner's highest known ballot for each instance, and the acceptors that accepted in it.
     heard: BTreeMap<Thing, (u64, BTreeSet<NodeId>)>,
     decided: BTreeMap<Thing, i64>,
 }
@@ -226,7 +227,7 @@ impl Synod {
         to.for_each(|to| effects.send(to, Message { thing: thing.clone(), ballot, say }));
     }
 
-    /// Begins a ballot higher than `above`: each life of each proposer has its own.
+    /// Starts a ballot higher than `above`. Ballots are unique to a proposer and incarnation.
     fn begin(&mut self, thing: Thing, value: i64, above: u64, at: Duration, effects: &mut Effects<Self>) {
         let proposers = u64::from(self.config.proposers);
         let round = (above / proposers + 1).max(self.lives << 32);
@@ -256,7 +257,7 @@ impl Synod {
                     Duration::ZERO
                 };
                 if let Some(own) = self.ballots.get_mut(&thing).filter(|own| own.number < ballot) {
-                    // What is under way in the old one may go on; it is only too late for more.
+                    // Messages in flight for the old ballot may still succeed, but no more are sent.
                     (own.number, own.again) = (ballot, at + wait);
                     own.promises.clear();
                     if !self.config.back_off {
@@ -288,7 +289,7 @@ impl Synod {
         }
     }
 
-    /// An acceptor is asked for something.
+    /// Handles a phase 1a or 2a message on an acceptor.
     fn accept(&mut self, from: NodeId, thing: Thing, ballot: u64, say: Say, effects: &mut Effects<Self>) {
         let (promised, accepted) = self.said.get(&thing).copied().unwrap_or_default();
         if ballot < promised {
@@ -308,7 +309,7 @@ impl Synod {
         }
     }
 
-    /// A proposer was promised its ballot.
+    /// Handles a promise on a proposer.
     fn promised(&mut self, from: NodeId, thing: Thing, ballot: u64, accepted: Accepted, effects: &mut Effects<Self>) {
         let majority = self.config.majority();
         let Some(own) = self.ballots.get_mut(&thing).filter(|own| own.number == ballot && !own.proposed) else {

@@ -1,4 +1,4 @@
-//! Single-decree Paxos, its roles on nodes of their own: the machine, and what it says of itself as a target.
+//! The `synod` target: single-decree Paxos with one role per node.
 
 mod machine;
 

@@ -1,12 +1,12 @@
-//! The machine: E. A. Akkoyunlu, K. Ekanadham and R. V. Huber, "Some Constraints and Tradeoffs in the Design of Network
-//! Communications" (1975); the story with generals is J. Gray's (1978).
+//! The Two Generals problem: E. A. Akkoyunlu, K. Ekanadham and R. V. Huber, "Some Constraints and Tradeoffs in the
+//! Design of Network Communications" (1975), named by J. Gray (1978).
 //!
-//! Two armies win only together. One general proposes to attack, the other says yes, the first that he has heard so, and so
-//! on, as often as was agreed; who has received all that he was to receive attacks. Whoever sends the last message can't
-//! know whether it arrived. If it was lost one of them goes alone, however many there are: for if that message were not
-//! needed, one could leave it out, and then the one before it, until none is left.
+//! Two generals must attack together. One proposes the attack, and they exchange a fixed number of acknowledgements. A
+//! general attacks after receiving every expected message. The sender of the last message cannot know whether it
+//! arrived, so losing it makes one general attack alone. No chain length avoids this: if the last message were
+//! unnecessary it could be removed, and by induction so could all the others.
 //!
-//! Sending each message several times makes it rarer, and never impossible.
+//! Sending several copies of each message makes disagreement less likely, but never impossible.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,29 +17,29 @@ use serde::{Deserialize, Serialize};
 use crate::api::{Refusal, Request, Response, Thing};
 use crate::waiting::Waiting;
 
-/// The configuration of both.
+/// The configuration of both nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many acknowledgements follow the proposal.
+    /// The number of acknowledgements after the proposal.
     pub acknowledgements: u32,
-    /// How often each message is sent.
+    /// The number of copies of each message.
     pub copies: u32,
-    /// After which time a general who has not heard all stays where he is.
+    /// The timeout after which a general with missing messages decides not to attack.
     pub patience: Duration,
 }
 
-/// What they say to each other.
+/// A message between the generals.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// About what.
+    /// The consensus instance.
     pub thing: Thing,
     /// The proposal.
     pub value: i64,
-    /// Which message this is: zero is the proposal, the others acknowledge the one before them.
+    /// The position in the exchange. Zero is the proposal, and each later message acknowledges its predecessor.
     pub number: u32,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -49,7 +49,7 @@ pub struct TwoGenerals {
     config: Config,
     me: NodeId,
     waiting: Waiting,
-    /// Until when each thing is open.
+    /// The deadline of each open instance.
     open: BTreeMap<Thing, Duration>,
     decided: BTreeMap<Thing, Option<i64>>,
 }
@@ -83,7 +83,7 @@ impl Machine for TwoGenerals {
                 if number < last {
                     self.say(&thing, value, number + 1, effects);
                 }
-                // It is the last that this one was to receive.
+                // This is the last message that this node expects.
                 if number + 1 >= last {
                     self.decide(thing, Some(value), effects);
                 }
@@ -105,7 +105,7 @@ impl Machine for TwoGenerals {
                     self.waiting.add(id, &thing, Duration::MAX);
                     let new = !self.open.contains_key(&thing);
                     self.open.entry(thing.clone()).or_insert(at + self.config.patience);
-                    // Only the first one proposes; the other knows what it hears.
+                    // Only the first node proposes. The second only responds.
                     if new && self.me == NodeId(0) {
                         self.say(&thing, value, 0, effects);
                         if self.config.acknowledgements == 0 {

@@ -1,4 +1,4 @@
-//! Two generals who can't be sure of each other: the machine, and what it says of itself as a target.
+//! The `two-generals` target: the impossibility of agreement over a lossy link.
 
 mod machine;
 

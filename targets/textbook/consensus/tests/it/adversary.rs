@@ -1,8 +1,8 @@
-//! What M. J. Fischer, N. A. Lynch and M. S. Paterson have shown (1985), done to [`ben_or`]: whoever chooses which message
-//! arrives next can keep nodes from deciding, unless they toss coins.
+//! Demonstrates the result of M. J. Fischer, N. A. Lynch and M. S. Paterson (1985) on [`ben_or`]: an adversary that
+//! controls delivery order can prevent a decision, unless nodes toss coins.
 //!
-//! Machines are pure, so the adversary tries each message on a copy of its receiver. One by which that node would come
-//! closer to a decision has to wait for as long as there is any other; in the end everything arrives.
+//! Machines are pure, so the adversary tries each message on a copy of its receiver. It delays a message that would
+//! advance a decision for as long as any other is in flight. Every message is eventually delivered.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use duress_consensus::ben_or::{BenOr, Config, Message, Say};
 use duress_core::seed::Seed;
 use duress_target_api::{Effect, Effects, Input, Machine, NodeId, Reading, RequestId};
 
-/// How many vote. Three of them are for 0, so that 0 would be decided at once.
+/// The number of nodes. Three prefer 0, which is enough to decide in the first round.
 const NODES: u16 = 4;
-/// Nobody waits for longer than that.
+/// The round limit of a trial.
 const ROUNDS: u32 = 12;
-/// How many votes there are for each figure.
+/// The number of trials per data point.
 const VOTES: u64 = 400;
 
-/// Who chooses which message comes next.
+/// The policy that chooses the next message to deliver.
 #[derive(Clone, Copy)]
 enum Order {
     Chance,
@@ -32,13 +32,13 @@ fn step(node: &mut BenOr, input: Input<BenOr>) -> Vec<(NodeId, Message)> {
     let now = Reading { wall: Duration::ZERO, monotonic: Duration::ZERO };
     let mut effects = Effects::default();
     node.step(input, now, &mut effects);
-    // Its disk takes no time.
+    // Syncs complete instantly.
     node.step(Input::Durable { through: u64::MAX }, now, &mut effects);
     let sent = |effect| if let Effect::Send { to, message } = effect { Some((to, message)) } else { None };
     effects.drain().filter_map(sent).collect()
 }
 
-/// The round in which somebody decides, if it is not too late.
+/// The round of the first decision, if it is within the limit.
 fn decided(coin: bool, order: Order, seed: u64) -> Option<u32> {
     let config = Config { nodes: NODES, coin, seed, retry_after: Duration::MAX, wait: Duration::from_secs(1) };
     let mut nodes: Vec<BenOr> = (0..NODES).map(|node| BenOr::new(&config, NodeId(node))).collect();
@@ -73,7 +73,7 @@ fn decided(coin: bool, order: Order, seed: u64) -> Option<u32> {
     None
 }
 
-/// The share of votes that are open after each round, in percent.
+/// The percentage of trials still undecided after each round.
 fn open(coin: bool, order: Order) -> Vec<f64> {
     let decided: Vec<Option<u32>> = (0..VOTES).map(|seed| decided(coin, order, seed)).collect();
     let open = |round| decided.iter().filter(|decided| decided.is_none_or(|when| when > round)).count();
@@ -85,7 +85,7 @@ fn only_a_coin_beats_an_adversary() {
     let bare = open(false, Order::Adversary);
     assert!(bare.iter().all(|open| *open == 100.0), "{bare:?}");
     let tossed = open(true, Order::Adversary);
-    // All coins have to fall the same way: otherwise everybody can be shown one that didn't.
+    // All coins must agree. Otherwise the adversary can show every node a dissenting vote.
     for (round, open) in (1..).zip(&tossed) {
         let expected = (1.0 - 0.5f64.powi(i32::from(NODES) - 1)).powi(round - 1) * 100.0;
         let error = (expected * (100.0 - expected) / VOTES as f64).sqrt();

@@ -1,4 +1,4 @@
-//! What is said on a network that loses nothing: how much, and with what result.
+//! Message counts and decisions on a lossless network.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use duress_consensus::{ben_or, generals, pbft, synod, two_generals};
 use duress_core::seed::Seed;
 use duress_target_api::{Effect, Effects, Input, Machine, Network, NodeId, Reading, RequestId};
 
-/// Nodes that were started and are asked about a thing.
+/// A started test cluster.
 struct Cluster<M: Machine>(Network<M>);
 
 impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
@@ -17,7 +17,7 @@ impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
         Cluster(network)
     }
 
-    /// Proposals of nodes for a thing, all at once: what came of it.
+    /// Submits concurrent (node, value) proposals and returns the resulting effects.
     fn propose(&mut self, thing: &str, proposals: &[(usize, i64)]) -> Vec<(usize, Effect<M>)> {
         let input = |(node, value): &(usize, i64)| {
             let request = Request::Propose { thing: thing.into(), value: *value };
@@ -26,14 +26,14 @@ impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
         self.0.step(proposals.iter().map(input).collect::<Vec<_>>())
     }
 
-    /// Time passes.
+    /// Advances time and fires `timer` on all nodes.
     fn later(&mut self, time: Duration, timer: M::Timer) -> Vec<(usize, Effect<M>)> {
         self.0.at += time;
         self.0.step((0..self.0.nodes.len()).map(|node| (node, Input::Timer(timer))).collect::<Vec<_>>())
     }
 }
 
-/// Who was told what.
+/// The decisions returned to clients, sorted by node.
 fn told<M: Machine<Response = Response>>(done: &[(usize, Effect<M>)]) -> Vec<(usize, Option<i64>)> {
     let answer = |(node, effect): &(usize, Effect<M>)| match effect {
         Effect::Respond { response, .. } => response.result.ok().map(|order| (*node, order)),
@@ -54,7 +54,7 @@ fn generals(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Cluster<gen
     Cluster::new(&generals::Config { nodes, traitors, signed, rounds, round: ROUND, wait: ROUND * 100 }, nodes)
 }
 
-/// What loyal nodes do about each of some things, whose commanders are all nodes in turn.
+/// The loyal nodes' decisions for one instance per commander.
 fn obeyed(nodes: u16, traitors: u16, signed: bool, rounds: u16) -> Vec<Vec<Option<i64>>> {
     let mut cluster = generals(nodes, traitors, signed, rounds);
     let loyal = usize::from(nodes - traitors);
@@ -74,7 +74,8 @@ fn agree(told: &[Vec<Option<i64>>]) -> bool {
 
 #[test]
 fn oral_messages_are_as_many_as_the_paper_says() {
-    // With m = 0 each node hears once; each round more has everybody pass on what he has heard to whoever has not.
+    // With m = 0 each node receives one message. Each further round relays every order to the nodes that are not on its
+    // path.
     for (nodes, rounds, messages) in [(4, 1, 3), (4, 2, 9), (7, 3, 156)] {
         let done = generals(nodes, 0, false, rounds).propose("d0", &[(0, 7)]);
         assert_eq!(sent(&done), messages, "{nodes} nodes, {rounds} rounds");
@@ -104,7 +105,7 @@ fn with_signatures_one_round_more_than_liars_is_enough_and_needed() {
     assert!(!agree(&obeyed(3, 1, true, 1)));
 }
 
-/// Once the first round began before the commander's disk had answered, and he alone obeyed.
+/// If the first round started before the commander's sync completed, only the commander would obey the order.
 #[test]
 fn a_slow_disk_takes_no_time_from_a_round() {
     let mut cluster = generals(4, 1, false, 2);
@@ -124,7 +125,7 @@ fn pbft(nodes: u16, traitors: u16, seed: u64) -> Cluster<pbft::Pbft> {
     Cluster::new(&config, nodes)
 }
 
-/// What loyal nodes are told about a thing for which each has a proposal of its own, once all of them are or it takes too long.
+/// Submits a distinct proposal to each loyal node, and returns their decisions once all have decided or time runs out.
 fn settled(cluster: &mut Cluster<pbft::Pbft>, thing: &str, loyal: &[usize]) -> Vec<Option<i64>> {
     let proposals: Vec<(usize, i64)> = loyal.iter().map(|node| (*node, *node as i64)).collect();
     let mut done = cluster.propose(thing, &proposals);
@@ -139,7 +140,7 @@ fn settled(cluster: &mut Cluster<pbft::Pbft>, thing: &str, loyal: &[usize]) -> V
 
 #[test]
 fn a_quorum_of_quorums_costs_as_many_messages_as_the_paper_has() {
-    // The primary tells all others; they tell everybody; and then everybody does.
+    // Pre-prepares from the primary, prepares from each backup, and commits from every node.
     for nodes in [4, 7] {
         let done = pbft(nodes, 0, 1).propose("d0", &[(0, 7)]);
         assert_eq!(told(&done), [(0, Some(7))]);
@@ -153,7 +154,7 @@ fn a_silent_primary_is_replaced() {
     let mut cluster = pbft(4, 0, 1);
     cluster.0.dead = [0].into();
     assert_eq!(settled(&mut cluster, "d0", &[2, 3]), [Some(2), Some(2)]);
-    // It hears of it when it is back, and proposes in vain.
+    // The old primary learns the decision when it returns, and its own proposal loses.
     cluster.0.dead.clear();
     assert_eq!(settled(&mut cluster, "d0", &[0, 1, 2, 3]), [Some(2); 4]);
 }
@@ -196,7 +197,7 @@ fn a_split_vote_is_decided_by_coins_and_never_without() {
     for coin in [true, false] {
         let config = ben_or::Config { nodes: 4, coin, seed: 1, retry_after: ROUND, wait: ROUND * 1000 };
         let mut cluster: Cluster<ben_or::BenOr> = Cluster::new(&config, 4);
-        // What is lost is said again; the order in which it comes is the same each time.
+        // Lost messages are retransmitted, and the delivery order is deterministic.
         let mut done = cluster.propose("d0", &[(0, 0), (1, 1), (2, 0), (3, 1)]);
         for _ in 0..100 {
             if told(&done).len() == 4 || sent(&done) > 20_000 {
@@ -224,9 +225,9 @@ fn proposers_agree_on_what_was_accepted_first() {
     let mut cluster: Cluster<synod::Synod> = Cluster::new(&config, 6);
     let done = cluster.propose("d0", &[(0, 5)]);
     assert_eq!(told(&done), [(0, Some(5))]);
-    // Prepare, promise, accept: three each; three acceptances, and what is decided to both, once for each beyond a majority.
+    // Three each of prepare, promise, accept and accepted. The second and third acceptances each notify both proposers.
     assert_eq!(sent(&done), 3 + 3 + 3 + 3 + 2 * 2);
-    // The other one asks later, with a proposal of its own.
+    // The second proposer later proposes a different value.
     assert_eq!(told(&cluster.propose("d0", &[(1, 6)])), [(1, Some(5))]);
 }
 
@@ -241,7 +242,7 @@ fn two_generals_go_together_unless_the_last_message_is_lost() {
     }
 }
 
-/// One goes alone if the last message is lost and all before it have arrived; copies make that rare.
+/// One general attacks alone if only the last message is lost. Copies make that less likely.
 #[test]
 fn copies_make_it_rare_that_one_general_goes_alone_and_never_impossible() {
     const TRIES: u64 = 4_000;

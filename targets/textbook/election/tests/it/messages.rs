@@ -1,4 +1,4 @@
-//! Elections on a network that loses nothing: who wins, and what it costs. The figures are those of the papers.
+//! Election winners and message counts on a lossless network, compared with the published values.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use duress_target_api::{Effect, Input, Machine, Network, NodeId, RequestId, Role
 
 struct Cluster {
     network: Network<Election>,
-    /// Messages that elect: heartbeats and receipts are none.
+    /// The number of election messages, excluding acknowledgements.
     sent: usize,
     handed_out: Vec<u64>,
 }
@@ -45,7 +45,7 @@ impl Cluster {
         self.step([(node, Input::Request { id: RequestId(id), request: Request(Ask::Number) })]);
     }
 
-    /// Time passes, and these nodes notice it.
+    /// Advances time and ticks `nodes`.
     fn pass(&mut self, time: Duration, nodes: &[usize]) {
         self.network.at += time;
         self.step(nodes.iter().map(|node| (*node, Input::Timer(Tick))));
@@ -63,7 +63,7 @@ fn the_bully_costs_what_it_should() {
         let mut cluster = Cluster::new(n as u16, By::Bully, false);
         cluster.network.dead = [n - 1].into();
         cluster.pass(TIMEOUT * 2, &[0]);
-        // Only the highest of those who are left has got no answer.
+        // Only the highest surviving node has received no response.
         cluster.pass(TIMEOUT * 2, &(0..n - 1).collect::<Vec<_>>());
         assert_eq!((cluster.leaders(), cluster.sent), (vec![n - 2], n * n - n - 1), "{n} nodes");
     }
@@ -72,11 +72,11 @@ fn the_bully_costs_what_it_should() {
 #[test]
 fn the_ring_costs_what_it_should() {
     for n in 3..=9_usize {
-        // All begin at once, which is the worst case; the winner tells the others.
+        // In the worst case all nodes start at once. The winner then announces itself.
         let mut cluster = Cluster::new(n as u16, By::Ring, false);
         cluster.pass(TIMEOUT * 2, &(0..n).collect::<Vec<_>>());
         assert_eq!((cluster.leaders(), cluster.sent), (vec![n - 1], n * (n + 1) / 2 + n - 1), "{n} nodes at once");
-        // One begins, as far from the highest as can be.
+        // One node starts, at the maximum distance from the highest id.
         let mut cluster = Cluster::new(n as u16, By::Ring, false);
         cluster.pass(TIMEOUT * 2, &[n - 2]);
         assert_eq!((cluster.leaders(), cluster.sent), (vec![n - 1], 3 * n - 2), "one of {n} nodes");
@@ -91,7 +91,7 @@ fn a_random_ring_costs_what_it_should_on_average() {
             let mut cluster = Cluster::on_ring(n, By::Ring, false, random_ring(n, Seed(ring)));
             cluster.pass(TIMEOUT * 2, &(0..n.into()).collect::<Vec<_>>());
             assert_eq!(cluster.leaders(), [usize::from(n) - 1]);
-            // The winner tells the others.
+            // Exclude the winner's announcement.
             cluster.sent as f64 - f64::from(n - 1)
         };
         let costs: Vec<f64> = (0..RINGS).map(cost).collect();

@@ -1,4 +1,4 @@
-//! The detector on a network that loses nothing: who is suspected, and when.
+//! The timing of suspicions on a lossless network.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ fn cluster(learns: bool) -> Network<Detector> {
     network
 }
 
-/// So many heartbeats pass.
+/// Advances time by `heartbeats` intervals.
 fn pass(network: &mut Network<Detector>, heartbeats: u32) {
     for _ in 0..heartbeats {
         network.at += HEARTBEAT;
@@ -22,7 +22,7 @@ fn pass(network: &mut Network<Detector>, heartbeats: u32) {
     }
 }
 
-/// Whom the first node suspects.
+/// The first node's suspects.
 fn suspects(network: &mut Network<Detector>) -> Vec<String> {
     let request = Op::new(Function::named("suspects"), Value::Nil);
     let done = network.step([(0, Input::Request { id: RequestId(0), request })]);

@@ -1,10 +1,10 @@
-//! The machine: one node is asked by all others, and lets one client in after the other.
+//! Centralized mutual exclusion: one coordinator grants the lock to clients in turn.
 //!
-//! - **Three messages** let a client of another node in and out: it may I, you may, I am out. Renewals take two more.
-//! - **Leases.** A client that is never heard of again is out when its lease is surely over.
-//! - **What the coordinator must not forget** is who is inside. It has that on disk before it says so. With
-//!   `durable: false` it has an empty queue after a restart, lets the next one in, and two are inside.
-//! - The other nodes forget whatever they like: a lease is all that they have.
+//! - **Messages.** A client of another node needs three: request, grant and release. A renewal takes two more.
+//! - **Leases.** An unresponsive client loses the lock when its lease and a clock margin have elapsed.
+//! - **Durability.** The coordinator persists each grant before sending it. With `durable: false`, it forgets the
+//!   holder on restart and grants the lock to a second client.
+//! - The other nodes need no persistent state, because their clients' leases expire.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -17,74 +17,74 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
 
-/// Who is asked by all.
+/// The node that grants the lock.
 const COORDINATOR: NodeId = NodeId(0);
 
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// Whether the coordinator keeps on disk who is inside.
+    /// Whether the coordinator persists the current grant.
     pub durable: bool,
-    /// How long a node waits for an answer before it asks again.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for its turn before it is told to try again.
+    /// The time that a client waits for the lock before it must retry.
     pub wait: Duration,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// May this client enter?
+    /// Requests the lock for a client.
     Ask {
-        /// Which, and which of its requests.
+        /// The client request.
         who: Asker,
-        /// For how long.
+        /// The lease duration.
         lease: Duration,
     },
-    /// It may.
+    /// Grants the lock.
     Enter {
-        /// Which request.
+        /// The client request.
         who: Asker,
-        /// Greater than all before.
+        /// The fencing token, greater than all earlier ones.
         token: u64,
     },
-    /// May it stay for longer?
+    /// Requests a lease renewal.
     Stay {
-        /// Which request.
+        /// The client request.
         who: Asker,
-        /// From the grant.
+        /// The grant's token.
         token: u64,
-        /// For how long from now.
+        /// The new lease, measured from now.
         lease: Duration,
     },
-    /// Whether it may.
+    /// The response to `Stay`.
     May {
-        /// Which request.
+        /// The client request.
         who: Asker,
-        /// Whether it may.
+        /// Whether the lease was renewed.
         stay: bool,
     },
-    /// It is out.
+    /// Releases the lock.
     Out {
-        /// From the grant.
+        /// The grant's token.
         token: u64,
     },
 }
 
-/// What the coordinator has on disk: whom it let in last.
+/// The coordinator's latest grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// The grant.
+    /// The grant's token.
     pub token: u64,
-    /// For how long from then; nothing once it is out.
+    /// The remaining lease at the time of writing, or zero after release.
     pub lease: Duration,
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
-/// A client of this node whose answer is another node's to give.
+/// A local client request awaiting the coordinator's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiting {
     id: RequestId,
@@ -94,7 +94,7 @@ struct Waiting {
     until: Duration,
 }
 
-/// Whom the coordinator has let in.
+/// The current lock holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Inside {
     node: NodeId,
@@ -110,15 +110,15 @@ pub struct Coordinator {
     me: NodeId,
     journal: ShortJournal<Self>,
     waiting: Vec<Waiting>,
-    /// Requests of clients who were told to try again: if they are let in now, they are out again at once.
+    /// Acquisitions that timed out. A late grant for one is released immediately.
     given_up: BTreeSet<Asker>,
-    /// No grant up to this one is worth anything any more: this node has given one of them back.
+    /// The highest token released through this node. Grants up to it are stale.
     over: u64,
-    /// The rest is the coordinator's.
+    /// The wait queue. This and the next three fields are used only by the coordinator.
     queue: VecDeque<(NodeId, Asker, Duration)>,
     inside: Option<Inside>,
     token: u64,
-    /// Until when somebody may be inside whom it let in before it was started.
+    /// The expiry of a lease that may remain from the previous incarnation.
     shut: Duration,
     said: Option<Role>,
 }
@@ -152,7 +152,7 @@ impl Machine for Coordinator {
         match input {
             Input::Started { recovered } => {
                 self.journal.recovered(recovered.len());
-                // Whoever remembers nothing has at least a number that nobody has had.
+                // Without persistence, the wall clock provides a token that has not been used.
                 self.token = if self.config.durable { 0 } else { now.wall.as_millis() as u64 };
                 if let Some(Record { token, lease }) = recovered.last() {
                     self.token = *token;
@@ -195,7 +195,7 @@ impl Coordinator {
         self.journal.when_durable(Effect::Respond { id, response }, effects);
     }
 
-    /// Says something to a node, which may be this one, once all that it rests on is on disk.
+    /// Sends a message once the log is durable. Messages to this node are handled directly.
     fn tell(&mut self, to: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         if to == self.me {
             return self.receive(to, message, at, effects);
@@ -214,13 +214,13 @@ impl Coordinator {
     fn receive(&mut self, from: NodeId, message: Message, at: Duration, effects: &mut Effects<Self>) {
         match message {
             Message::Ask { who, lease } => match &self.inside {
-                // The answer was lost, or is on its way.
+                // The grant was lost or is still in flight.
                 Some(inside) if (inside.who, inside.node) == (who, from) => {
                     let message = Message::Enter { who, token: inside.token };
                     self.tell(from, message, at, effects);
                 }
                 _ => match self.queue.iter_mut().find(|one| one.1 == who) {
-                    // It has turned to another node.
+                    // The client has retried, possibly through another node.
                     Some(queued) => *queued = (from, who, lease),
                     None => self.queue.push_back((from, who, lease)),
                 },
@@ -233,11 +233,11 @@ impl Coordinator {
                     self.over = token;
                     self.tell(from, Message::Out { token }, at, effects);
                 }
-                // Otherwise it is a repetition, and its client is inside.
+                // Otherwise the grant is a duplicate, and the client holds the lock.
             }
             Message::Stay { who, token, lease } => {
                 let inside = self.inside.as_mut().filter(|inside| inside.token == token && inside.until > at);
-                // It may have been let in for longer.
+                // A renewal never shortens the lease.
                 let left = inside.map(|inside| {
                     inside.until = inside.until.max(at + surely(lease));
                     inside.until - at
@@ -271,7 +271,7 @@ impl Coordinator {
         self.note(Duration::ZERO, effects);
     }
 
-    /// Lets the next one in, if nobody is.
+    /// Grants the lock to the next waiter, if it is free.
     fn let_in(&mut self, at: Duration, effects: &mut Effects<Self>) {
         if self.inside.as_ref().is_some_and(|inside| inside.until <= at) {
             self.out(effects);
@@ -285,7 +285,7 @@ impl Coordinator {
         self.inside = Some(Inside { node, who, token, until: at + surely(lease) });
         self.note(lease, effects);
         self.tell(node, Message::Enter { who, token }, at, effects);
-        // Whoever had given up is out again.
+        // A local request that had timed out releases the lock immediately.
         if self.inside.is_none() {
             self.let_in(at, effects);
         }
@@ -325,7 +325,7 @@ impl Coordinator {
             Ask::Renew { token, lease, .. } => Message::Stay { who, token, lease },
             Ask::Release { token, .. } => {
                 self.over = self.over.max(token);
-                // If that is lost, the lease ends by itself.
+                // If the release is lost, the lease expires.
                 self.tell(COORDINATOR, Message::Out { token }, at, effects);
                 return self.respond(id, Ok(Granted::Done), effects);
             }

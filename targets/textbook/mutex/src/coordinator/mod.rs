@@ -1,4 +1,4 @@
-//! Mutual exclusion by one node that everybody asks: the machine, and what it says of itself as a target.
+//! The `coordinator` target: centralized mutual exclusion.
 
 mod machine;
 

@@ -1,17 +1,17 @@
-//! The machine: M. Maekawa, "A √N Algorithm for Mutual Exclusion in Decentralized Systems", ACM Transactions on Computer
-//! Systems 3 (2), 1985.
+//! M. Maekawa, "A √N Algorithm for Mutual Exclusion in Decentralized Systems", ACM Transactions on Computer Systems 3
+//! (2), 1985.
 //!
-//! - **Voting sets.** A node whose client wants to enter needs the votes of some nodes only: those in its row and its column,
-//!   if all stand in a square. Any two such sets share a node, and that one votes for one of them at a time. So entering and
-//!   leaving takes 3 messages for each of 2(√N − 1) others, instead of 2 for each of all.
-//! - **Inquiries.** Three nodes can each have a part of the votes, and wait for the rest for ever. So a node that is asked by
-//!   somebody older than whom it voted for asks for its vote back; whoever is not inside yet gives it. With `inquire: false`
-//!   nobody does.
-//! - **Who fails** blocks those who need its vote, and no others.
+//! - **Voting sets.** Nodes form a square grid, and a node needs the votes of its row and column to enter. Any two such
+//!   sets share a node, which votes for one request at a time. Entering and leaving takes 3 messages for each of 2(√N
+//!   − 1) peers, instead of 2 for every peer.
+//! - **Inquiries.** Nodes that each hold some of their votes can deadlock. A voter that receives an older request
+//!   therefore asks for its vote back, and a node that has not yet entered relinquishes it. `inquire: false` disables
+//!   this.
+//! - **Failures.** A failed node blocks only the nodes that need its vote.
 //!
-//! The paper has neither leases nor restarts. Here votes are on disk before they are given, and so are the leases of
-//! clients before those hear of them: a node that comes back gives no vote back before they are over. A voter asks from
-//! time to time whether its vote is still needed, for messages may be lost.
+//! The paper has neither leases nor restarts. Here votes and leases are durable before they are granted, and a
+//! restarted node releases no votes until its earlier lease has expired. Messages may be lost, so a voter periodically
+//! checks whether its vote is still needed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -27,69 +27,69 @@ use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether votes are asked back for who is older.
+    /// Whether voters reclaim their votes in favour of older requests.
     pub inquire: bool,
-    /// How long a node waits for an answer before it asks again.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for its turn before it is told to try again.
+    /// The time that a client waits for the lock before it must retry.
     pub wait: Duration,
 }
 
-/// Who wants to enter, and since when by its logical clock: who is less goes first.
+/// A request's logical timestamp and node. Lower values have priority.
 pub type Wish = (u64, NodeId);
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The sender's logical clock.
     pub clock: u64,
-    /// Whose wish it is about.
+    /// The request that the message concerns.
     pub wish: Wish,
-    /// Which of the voter's votes, if it is about one: greater than all before.
+    /// The voter's strictly increasing vote number, if the message concerns a vote.
     pub vote: u64,
-    /// What about it.
+    /// The message type.
     pub say: Say,
 }
 
-/// What is said of a wish.
+/// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Say {
-    /// Vote for me.
+    /// Requests a vote.
     Ask,
-    /// I do.
+    /// Grants a vote.
     Vote,
-    /// May I have my vote back?
+    /// Asks the receiver to relinquish a vote.
     Inquire,
-    /// You may, and I still want it.
+    /// Relinquishes a vote while keeping the request queued.
     Back,
-    /// Do you still want it, or are inside?
+    /// Asks whether a vote is still needed.
     Still,
-    /// I don't need it any more.
+    /// Releases a vote and withdraws the request.
     Done,
 }
 
-/// What is on disk. The last of each kind counts.
+/// A log record. Supersedes earlier records of the same variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// For whom this node has voted, if for anybody; and how late it was then.
+    /// This node's current vote.
     Vote {
         /// The logical clock, which is the number of the vote.
         clock: u64,
-        /// The wish.
+        /// The request voted for, if any.
         wish: Option<Wish>,
     },
-    /// A client was let in or its lease renewed, or it is out again.
+    /// A lease was granted, renewed or released.
     Lease {
         /// The logical clock.
         clock: u64,
-        /// For how long from now.
+        /// The remaining lease, or zero after release.
         lease: Duration,
     },
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -116,14 +116,15 @@ pub struct Maekawa {
     journal: ShortJournal<Self>,
     clock: u64,
     place: Place,
-    /// When somebody was last asked for something.
+    /// The time of the last vote request.
     asked: Duration,
-    /// Until when somebody may be inside whom an earlier life of this node let in.
+    /// The expiry of a lease that may remain from the previous incarnation.
     shut: Duration,
     waiting: VecDeque<Waiting>,
-    /// The last votes that were given back to each voter: they count no more, whenever they arrive.
+    /// The last vote relinquished to each voter. Delayed copies of it are ignored.
     back: BTreeMap<NodeId, u64>,
-    /// For whom this node has voted and the number of that vote, whether it has asked for it back, and who else wants it.
+    /// The request that this node voted for, and the vote number. `inquired` is set once the vote has been asked back,
+    /// and `queue` holds the other requests.
     voted: Option<(Wish, u64)>,
     inquired: bool,
     queue: BTreeSet<Wish>,
@@ -193,7 +194,7 @@ impl Machine for Maekawa {
     }
 }
 
-/// Whose votes a node needs, its own included: all in its row and column, of a square that the last row may not fill.
+/// A node's voting set: its row and column, including itself. The grid's last row may be incomplete.
 pub fn voters(me: NodeId, nodes: u16) -> Vec<NodeId> {
     let side = (1..).find(|side| side * side >= nodes).unwrap_or(nodes);
     let (row, column) = (me.0 / side, me.0 % side);
@@ -213,7 +214,7 @@ impl Maekawa {
         (self.config.retry_after / 4).min(Duration::from_millis(25))
     }
 
-    /// Says something to a node, which may be this one, once all that it rests on is on disk.
+    /// Sends a message once the log is durable. Messages to this node are handled directly.
     fn tell(&mut self, to: NodeId, (wish, vote): (Wish, u64), say: Say, at: Duration, effects: &mut Effects<Self>) {
         let message = Message { clock: self.clock, wish, vote, say };
         match to == self.me {
@@ -222,7 +223,7 @@ impl Maekawa {
         }
     }
 
-    /// For how long somebody may yet be inside whom this node has let in, in this life or an earlier one.
+    /// The remaining time of any lease granted by this or an earlier incarnation.
     fn left(&self, at: Duration) -> Duration {
         let until = if let Place::Inside { until, .. } = self.place { until } else { self.shut };
         until.saturating_sub(at)
@@ -249,7 +250,7 @@ impl Maekawa {
                 if let Some(voted) = self.voted.filter(|(voted, _)| *voted == wish) {
                     return self.tell(from, voted, Say::Vote, at, effects);
                 }
-                // Whoever asks anew doesn't want the other any more.
+                // A node's new request supersedes its previous one.
                 self.queue.retain(|(_, node)| *node != wish.1);
                 self.queue.insert(wish);
                 self.vote(at, effects);
@@ -266,7 +267,7 @@ impl Maekawa {
             }
             (Say::Still, Place::Wanting { wish: own, .. }) if *own == wish => {}
             (Say::Vote | Say::Inquire | Say::Still, Place::Inside { wish: own, .. }) if *own == wish => {}
-            // Whoever was inside before a restart may still be.
+            // A client admitted before the restart may still hold the lock.
             (Say::Vote | Say::Inquire | Say::Still, _) if at < self.shut => {}
             (Say::Vote | Say::Inquire | Say::Still, _) => self.tell(from, (wish, vote), Say::Done, at, effects),
             (Say::Back | Say::Done, _) => {
@@ -287,7 +288,7 @@ impl Maekawa {
         }
     }
 
-    /// Votes for the oldest wish, or asks for the vote back that somebody younger has.
+    /// Votes for the oldest request, or reclaims the vote from a younger one.
     fn vote(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let Some(first) = self.queue.first().copied() else { return };
         match self.voted {
@@ -324,7 +325,7 @@ impl Maekawa {
         }
         if at >= self.asked + self.config.retry_after {
             self.ask(at, effects);
-            // Who has the vote may have said that it is through, and that was lost; or so was the question for it.
+            // The release or the inquiry may have been lost.
             if let Some(voted) = self.voted {
                 self.tell(voted.0.1, voted, Say::Still, at, effects);
             }
@@ -333,7 +334,7 @@ impl Maekawa {
         }
     }
 
-    /// Does whatever has become possible.
+    /// Expires the lease, requests votes and enters the critical section, as each becomes possible.
     fn go_on(&mut self, at: Duration, effects: &mut Effects<Self>) {
         if matches!(&self.place, Place::Inside { until, .. } if *until <= at) {
             self.leave(at, effects);
@@ -341,7 +342,7 @@ impl Maekawa {
         if self.place == Place::Outside && !self.waiting.is_empty() && at >= self.shut {
             self.clock += 1;
             self.place = Place::Wanting { wish: (self.clock, self.me), votes: BTreeSet::new() };
-            // No later life has the same wish.
+            // Persist the clock so that no later incarnation reuses this timestamp.
             self.note(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
             self.ask(at, effects);
         }
@@ -351,11 +352,11 @@ impl Maekawa {
         if votes.len() < needed {
             return;
         }
-        // Whoever wanted to may have given up meanwhile.
+        // The client may have timed out in the meantime.
         let Some(Waiting { id, who, lease, .. }) = self.waiting.pop_front() else {
             return self.done(wish, at, effects);
         };
-        // All who voted have told how late it was when those were through whom they had voted for before.
+        // The votes carried clocks from after the previous holders' releases, so the new token exceeds theirs.
         self.clock += 1;
         let token = self.clock * u64::from(self.config.nodes) + u64::from(self.me.0);
         self.place = Place::Inside { wish, client: who.client, token, until: at + surely(lease) };
@@ -370,7 +371,7 @@ impl Maekawa {
         self.done(wish, at, effects);
     }
 
-    /// Gives all votes back.
+    /// Releases all votes.
     fn done(&mut self, wish: Wish, at: Duration, effects: &mut Effects<Self>) {
         self.place = Place::Outside;
         for to in voters(self.me, self.config.nodes) {
@@ -390,7 +391,7 @@ impl Maekawa {
                 return;
             }
             Ask::Renew { token, lease, .. } if inside(&self.place, token) => {
-                // It may have been let in for longer.
+                // A renewal never shortens the lease.
                 if let Place::Inside { until, .. } = &mut self.place {
                     *until = (*until).max(at + surely(lease));
                 }

@@ -1,4 +1,4 @@
-//! Mutual exclusion by the votes of a few: the machine, and what it says of itself as a target.
+//! The `maekawa` target: mutual exclusion with grid quorums.
 
 mod machine;
 

@@ -1,19 +1,18 @@
-//! The machine: G. Ricart and A. K. Agrawala, "An Optimal Algorithm for Mutual Exclusion in Computer Networks",
-//! Communications of the ACM 24 (1), 1981.
+//! G. Ricart and A. K. Agrawala, "An Optimal Algorithm for Mutual Exclusion in Computer Networks", Communications of
+//! the ACM 24 (1), 1981.
 //!
-//! - **Asking.** A node whose client wants to enter asks all others, and says when it began to want to, by its logical
-//!   clock (L. Lamport, "Time, Clocks, and the Ordering of Events", 1978). Who is not inside, and doesn't want to be or
-//!   began later, says yes at once; the others do when they are through. All have said yes: it is in, after 2(N − 1)
-//!   messages.
-//! - **Clocks are merged**: whoever hears of a later time goes on from there. So a request that was answered is older
-//!   than whatever is asked for afterwards. Without that, two can each be the older one in the other's eyes.
-//! - **Fair** is what happened: a request that had heard of another comes after it, so who waits is overtaken at most once
-//!   by anybody who knows of it. By the clock on the wall a later one may be first.
-//! - **Nobody may fail.** Who is silent says no yes, and the others wait.
+//! - **Requests.** A node broadcasts a request with a logical timestamp (L. Lamport, "Time, Clocks, and the Ordering of
+//!   Events", 1978). A peer that holds the lock or has an older request defers its reply until it has left; other peers
+//!   reply immediately. The node enters once all have replied, after 2(N − 1) messages.
+//! - **Clock merging.** A node advances its clock to every timestamp that it receives, so its later requests are
+//!   younger than those that it has replied to. Without merging, two nodes can each yield to the other and both enter.
+//! - **Fairness** follows the happened-before order, not wall-clock order. A node that has received a request overtakes
+//!   it at most once.
+//! - **No fault tolerance.** One unresponsive node blocks all others.
 //!
-//! The paper has neither leases nor restarts. Here a node that comes back first hears what time it is from everybody,
-//! and says yes to nobody before the leases are over that it granted in its earlier life: those are on disk before
-//! their clients hear of them. Requests are repeated while they are unanswered, for connections may break.
+//! The paper has neither leases nor restarts. Here a restarted node first collects all peers' clocks, and defers
+//! replies until the lease from its previous incarnation has expired. Leases are durable before they are granted.
+//! Connections may break, so unanswered requests are retransmitted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -29,70 +28,70 @@ use crate::api::{Ask, Granted, Refusal, Request, Response, surely};
 /// The configuration of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many there are.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether a node's logical clock goes on from the latest time that it hears of.
+    /// Whether a node advances its logical clock to received timestamps.
     pub merge_clocks: bool,
-    /// How long a node waits for an answer before it asks again.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for its turn before it is told to try again.
+    /// The time that a client waits for the lock before it must retry.
     pub wait: Duration,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// The sender has just started: what time is it?
+    /// Requests the receiver's clock at startup.
     Hello,
-    /// It is this late.
+    /// The response to `Hello`.
     Welcome {
-        /// By the sender's logical clock.
+        /// The sender's logical clock.
         clock: u64,
     },
-    /// May the sender enter?
+    /// Requests permission to enter.
     Ask {
-        /// When it began to want to.
+        /// The request's timestamp.
         since: u64,
     },
-    /// It may, as far as the sender of this goes.
+    /// Grants permission to enter.
     Yes {
-        /// The question.
+        /// The request's timestamp.
         since: u64,
-        /// The logical clock of who says so.
+        /// The sender's logical clock.
         clock: u64,
     },
 }
 
-/// What is on disk.
+/// A log record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// A client was let in, or its lease renewed.
+    /// A lease was granted or renewed.
     Inside {
-        /// The logical clock then.
+        /// The logical clock.
         clock: u64,
-        /// For how long from now.
+        /// The remaining lease.
         lease: Duration,
     },
-    /// It is out again.
+    /// The lease was released or has expired.
     Out {
-        /// The logical clock then.
+        /// The logical clock.
         clock: u64,
     },
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Place {
-    /// It has not heard yet from everybody what time it is.
+    /// Collecting the peers' clocks.
     Starting { welcomed: BTreeSet<NodeId> },
-    /// Nobody here is inside.
+    /// No local client holds or is requesting the lock.
     Outside,
-    /// Somebody here wants to be.
+    /// Collecting permissions for a local client.
     Wanting { since: u64, yes: BTreeSet<NodeId> },
-    /// Somebody here is.
+    /// A local client holds the lock.
     Inside { client: u64, token: u64, until: Duration },
 }
 
@@ -113,11 +112,11 @@ pub struct RicartAgrawala {
     /// The logical clock.
     clock: u64,
     place: Place,
-    /// When something was last asked for that all must answer.
+    /// The time of the last request broadcast.
     asked: Duration,
-    /// Until when somebody may be inside whom an earlier life of this node let in.
+    /// The expiry of a lease that may remain from the previous incarnation.
     shut: Duration,
-    /// Who asked and was not answered yet, with their questions.
+    /// The timestamps of deferred requests, by node.
     deferred: BTreeMap<NodeId, u64>,
     waiting: VecDeque<Waiting>,
     said: Option<Role>,
@@ -209,7 +208,7 @@ impl RicartAgrawala {
     }
 
     fn note(&mut self, record: Record, effects: &mut Effects<Self>) {
-        // The last one says it all.
+        // The latest record contains the whole state.
         self.journal.note(record, || vec![record], effects);
     }
 
@@ -218,7 +217,7 @@ impl RicartAgrawala {
         self.journal.when_durable(Effect::Respond { id, response }, effects);
     }
 
-    /// Asks whoever has not answered what all must answer.
+    /// Sends the outstanding request to every peer that has not responded.
     fn ask_all(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.asked = at;
         let (message, answered) = match &self.place {
@@ -235,7 +234,7 @@ impl RicartAgrawala {
         match message {
             Message::Hello => {
                 effects.send(from, Message::Welcome { clock: self.clock });
-                // It has forgotten that it was asked.
+                // The restarted peer has lost this node's request.
                 if let Place::Wanting { since, yes } = &self.place
                     && !yes.contains(&from)
                 {
@@ -264,7 +263,7 @@ impl RicartAgrawala {
         }
     }
 
-    /// Says yes to whoever need not wait for this node.
+    /// Replies to the deferred requests that no longer need to wait.
     fn answer(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let first = match self.place {
             _ if at < self.shut => return,
@@ -293,7 +292,7 @@ impl RicartAgrawala {
         }
     }
 
-    /// Does whatever has become possible.
+    /// Takes every enabled state transition.
     fn go_on(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let all = usize::from(self.config.nodes) - 1;
         match &self.place {
@@ -313,12 +312,12 @@ impl RicartAgrawala {
     }
 
     fn enter(&mut self, at: Duration, effects: &mut Effects<Self>) {
-        // Whoever wanted to may have given up meanwhile.
+        // The client may have timed out in the meantime.
         let Some(Waiting { id, who, lease, .. }) = self.waiting.pop_front() else {
             self.place = Place::Outside;
             return self.answer(at, effects);
         };
-        // All who were inside before have said yes since, and with it how late it was then.
+        // Every previous holder has replied with its clock, so the new token exceeds theirs.
         self.clock += 1;
         let token = self.clock * u64::from(self.config.nodes) + u64::from(self.me.0);
         self.place = Place::Inside { client: who.client, token, until: at + surely(lease) };
@@ -343,7 +342,7 @@ impl RicartAgrawala {
                 Place::Inside { client, token: held, until }
                     if (*client, *held) == (who.client, token) && *until > at =>
                 {
-                    // It may have been let in for longer.
+                    // A renewal never shortens the lease.
                     *until = (*until).max(at + surely(lease));
                     let lease = *until - at;
                     self.note(Record::Inside { clock: self.clock, lease }, effects);
@@ -362,7 +361,7 @@ impl RicartAgrawala {
         self.respond(id, result, effects);
     }
 
-    /// Why this node knows nothing of a token: another has granted it, or it is over.
+    /// The error for a token that is not held here: a redirect to its grantor, or `NotHolder` if it has expired.
     fn elsewhere(&self, token: u64) -> Refusal {
         let by = NodeId((token % u64::from(self.config.nodes)) as u16);
         if by == self.me { Refusal::NotHolder } else { Refusal::Elsewhere(Some(by)) }

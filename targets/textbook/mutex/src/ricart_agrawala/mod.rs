@@ -1,4 +1,4 @@
-//! Mutual exclusion by asking everybody: the machine, and what it says of itself as a target.
+//! The `ricart-agrawala` target: mutual exclusion by permission from all nodes.
 
 mod machine;
 

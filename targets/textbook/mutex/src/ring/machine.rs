@@ -1,17 +1,14 @@
-//! The machine: Le Lann's ring ("Distributed Systems: Towards a Formal Approach", 1977), with the
-//! token made anew when it seems lost.
+//! Le Lann's token ring ("Distributed Systems: Towards a Formal Approach", 1977), with token regeneration on timeout.
 //!
-//! - **Passing.** A node that has no use for the token sends it to the next one, again and again
-//!   until that one says that it took it. A successor that stays silent is skipped; since it may
-//!   have the token all the same, a skip makes a new one.
-//! - **Epochs.** Making a token takes the promises of a majority to know no lower epoch any more; they
-//!   are on disk before they are given. An epoch is one node's: its remainder by the number of nodes.
-//! - **Grants.** Before each grant the holder asks a majority whether its epoch is still the highest.
-//!   So the token number, epoch and count, is greater than that of every grant that was over before
-//!   this one was asked for, whatever stood still meanwhile.
-//! - **Leases.** Nobody waits for an older epoch's leases to run out. A node that stands still for
-//!   [`Config::regenerate_after`] while its client is in the critical section is enough for two
-//!   clients to be in it.
+//! - **Passing.** An idle node sends the token to its successor and retransmits until acknowledged. An unresponsive
+//!   successor is skipped. It may have received the token anyway, so skipping regenerates the token.
+//! - **Epochs.** Regeneration requires a majority to durably promise to reject lower epochs. An epoch belongs to node
+//!   `epoch % nodes`.
+//! - **Grants.** Before each grant, the holder confirms with a majority that its epoch is still the highest. The
+//!   fencing token (epoch and count) therefore exceeds that of every grant completed before the request, even across
+//!   pauses.
+//! - **Leases.** A new epoch does not wait for older leases to expire. Pausing a node for [`Config::regenerate_after`]
+//!   while its client holds the lock violates mutual exclusion.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,92 +21,92 @@ use smol_str::SmolStr;
 
 use crate::api::{Ask, Granted, Refusal, Request, Response};
 
-/// So often the token is sent to a successor that doesn't answer.
+/// The number of token transmissions before a successor is skipped.
 const TRIES: u32 = 4;
 
 /// A ring's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// How many nodes are in the ring.
+    /// The number of nodes in the ring.
     pub nodes: u16,
-    /// How many more there are that only vote: they promise and confirm epochs, and never have the token.
+    /// The number of additional nodes that promise and confirm epochs but never hold the token.
     pub witnesses: u16,
-    /// How long a node hears nothing of the token before it makes another.
+    /// The timeout after which a node presumes the token lost and regenerates it.
     pub regenerate_after: Duration,
-    /// How long a node that has no use for the token keeps it.
+    /// The time for which an idle node keeps the token.
     pub pass_after: Duration,
-    /// How long a node waits for an acknowledgement before it repeats itself.
+    /// The retransmission interval.
     pub retry_after: Duration,
-    /// How long a client waits for the token before it is told to try again.
+    /// The time that a client waits for the token before it must retry.
     pub wait: Duration,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The token, handed over for the `hop`-th time.
     Token {
-        /// Its epoch.
+        /// The token's epoch.
         epoch: u64,
         /// Counts handovers within the epoch.
         hop: u64,
         /// Counts grants within the epoch.
         count: u64,
     },
-    /// The token was taken.
+    /// Acknowledges `Token`.
     Took {
-        /// Its epoch.
+        /// The token's epoch.
         epoch: u64,
-        /// Which handover.
+        /// The handover being acknowledged.
         hop: u64,
     },
     /// The sender has the token.
     Here {
-        /// Its epoch.
+        /// The token's epoch.
         epoch: u64,
     },
-    /// May the sender make a token of this epoch?
+    /// Requests permission to create a token in this epoch.
     Claim {
         /// The epoch.
         epoch: u64,
     },
-    /// It may; the sender takes none of a lower epoch from now on.
+    /// Grants a `Claim`, and promises to reject tokens of lower epochs.
     Promise {
         /// The epoch.
         epoch: u64,
     },
-    /// Is this epoch still the highest? The sender has its token and wants to grant.
+    /// Asks, before a grant, whether this epoch is still the highest.
     Confirm {
         /// The epoch.
         epoch: u64,
-        /// Which question of that epoch's holder this is.
+        /// The holder's confirmation round.
         round: u64,
     },
-    /// It is.
+    /// Confirms that the epoch is still the highest.
     Confirmed {
         /// The epoch.
         epoch: u64,
-        /// Which question.
+        /// The round being confirmed.
         round: u64,
     },
-    /// The receiver spoke of a lower epoch than this.
+    /// The receiver's epoch is stale.
     Stale {
         /// The highest epoch that the sender knows.
         epoch: u64,
     },
 }
 
-/// What is on disk.
+/// A log record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
-    /// No token of a lower epoch is taken any more.
+    /// This node rejects tokens of lower epochs.
     Promised {
         /// The epoch.
         epoch: u64,
     },
 }
 
-/// The one timer.
+/// The periodic timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
 
@@ -125,15 +122,15 @@ struct Grant {
 enum Place {
     /// The token is not here.
     Away,
-    /// It is; since when.
+    /// This node holds the token.
     Here { since: Duration, announced: Duration },
-    /// It was sent on and not yet acknowledged.
+    /// The token was sent and awaits acknowledgement.
     Passing { to: NodeId, tries: u32, sent: Duration },
-    /// A new one is asked for.
+    /// This node is regenerating the token.
     Claiming { promised: BTreeSet<NodeId>, since: Duration },
 }
 
-/// A question to all whether the epoch is still the highest.
+/// A round that confirms that the epoch is still the highest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Question {
     round: u64,
@@ -156,7 +153,7 @@ pub struct Ring {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    /// The highest epoch known; no lower one's token is taken.
+    /// The highest known epoch. Tokens of lower epochs are rejected.
     epoch: u64,
     /// The last handover seen in that epoch, and the grants then.
     hop: u64,
@@ -165,14 +162,14 @@ pub struct Ring {
     grant: Option<Grant>,
     question: Option<Question>,
     rounds: u64,
-    /// The epoch of an earlier life, of which nobody knows any more what was seen.
+    /// The epoch at restart, whose hop and grant counters were lost.
     forgotten: u64,
-    /// Whoever said last that it has the token.
+    /// The last known token holder.
     holder: Option<NodeId>,
-    /// Until when the token is not taken for lost.
+    /// The time after which the token is presumed lost.
     alive_until: Duration,
     waiting: VecDeque<Waiting>,
-    /// Successors that stayed silent, until they are heard.
+    /// Unresponsive successors, skipped until they send a message.
     skipped: BTreeSet<NodeId>,
     said: Option<(Role, u64)>,
 }
@@ -213,9 +210,9 @@ impl Machine for Ring {
                 let fresh = recovered.is_empty();
                 self.epoch = recovered.iter().map(|Record::Promised { epoch }| *epoch).max().unwrap_or(0);
                 self.forgotten = self.epoch;
-                // Whoever had skipped this node hears that it is there.
+                // Announce the restart so that peers stop skipping this node.
                 self.tell_all(Message::Stale { epoch: self.epoch }, effects);
-                // Whoever starts for the first time has no token to wait for.
+                // A new cluster has no token to wait for.
                 let patience = if fresh { self.config.retry_after } else { self.config.regenerate_after };
                 self.alive_until = at + patience;
                 effects.set_timer(Tick, self.tick_after());
@@ -291,7 +288,7 @@ impl Ring {
         self.alive_until = at + self.config.regenerate_after;
     }
 
-    /// Enters an epoch, if it is a new one: what is here of a lower one is worth nothing.
+    /// Enters `epoch` if it is newer, discarding the old epoch's token and grant.
     fn enter(&mut self, epoch: u64, at: Duration, effects: &mut Effects<Self>) {
         if epoch <= self.epoch {
             return;
@@ -322,7 +319,7 @@ impl Ring {
         }
         self.enter(epoch, at, effects);
         match message {
-            // Not even acknowledged: it may be a repetition. Whoever sent it makes another.
+            // This token may be a duplicate. Without an acknowledgement, the sender regenerates it.
             Message::Token { epoch, .. } if epoch == self.forgotten => {}
             Message::Token { hop, count, .. } => {
                 self.alive(at);
@@ -373,7 +370,7 @@ impl Ring {
         }
     }
 
-    /// The token is here.
+    /// Takes the token and announces it.
     fn arrived(&mut self, at: Duration, effects: &mut Effects<Self>) {
         self.holder = Some(self.me);
         self.alive(at);
@@ -381,7 +378,7 @@ impl Ring {
         self.tell_all(Message::Here { epoch: self.epoch }, effects);
     }
 
-    /// Asks all for a new epoch, by a number of this node's own.
+    /// Starts regeneration in the next epoch that belongs to this node.
     fn claim(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let nodes = u64::from(self.config.nodes);
         self.enter((self.epoch / nodes + 1) * nodes + u64::from(self.me.0), at, effects);
@@ -404,7 +401,7 @@ impl Ring {
         }
         self.expire(at);
         let Config { regenerate_after, pass_after, retry_after, nodes, .. } = self.config;
-        // Each waits a little longer than the one before it, so that normally one regenerates.
+        // Stagger the timeouts so that normally only one node regenerates the token.
         let stagger = regenerate_after / u32::from(nodes) * u32::from(self.me.0);
         match &mut self.place {
             Place::Away => {
@@ -449,7 +446,7 @@ impl Ring {
 
     fn pass(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let Some(to) = self.successor() else {
-            // Everybody is silent. They may be back by the next time.
+            // All successors are unresponsive. Try them again next time.
             self.skipped.clear();
             return;
         };
@@ -476,7 +473,7 @@ impl Ring {
                 self.waiting.push_back(Waiting { id, who, lock, lease, until: at + self.config.wait });
                 return;
             }
-            // The epoch in which it was granted is over, and the grant with it.
+            // A grant ends with its epoch.
             Ask::Renew { token, .. } | Ask::Release { token, .. } if token >> 32 < self.epoch => {
                 Err(Refusal::NotHolder)
             }
@@ -505,7 +502,7 @@ impl Ring {
         self.grant.as_mut().filter(|grant| grant.lock == *lock && grant.client == who.client && grant.token == token)
     }
 
-    /// Grants what can be granted, and asks for what that takes.
+    /// Confirms the epoch and grants the lock to the first waiting client.
     fn serve(&mut self, at: Duration, effects: &mut Effects<Self>) {
         if !matches!(self.place, Place::Here { .. }) {
             return;
@@ -534,7 +531,7 @@ impl Ring {
                 self.serve(at, effects);
             }
             Some(question) if at < question.sent + retry => {}
-            // Asked anew rather than repeated: an answer counts from when it was asked for.
+            // Start a new round instead of retransmitting, because a confirmation is only as fresh as its round.
             _ => {
                 self.rounds += 1;
                 let round = self.rounds;

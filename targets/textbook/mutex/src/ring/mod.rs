@@ -1,4 +1,4 @@
-//! Mutual exclusion by a token that goes round a ring of nodes: the machine, and what it says of itself as a target.
+//! The `ring` target: token-ring mutual exclusion.
 
 mod machine;
 
@@ -88,7 +88,7 @@ impl Target for Kit {
             groups: vec![Group::servers(nodes), witnesses],
             roles: &["holder", "waiting", "idle", "witness"],
             quorum: Some(majority).filter(|enough| *enough < all),
-            // A token made anew knows nothing of what the lost one granted.
+            // A regenerated token carries no record of the lost token's grants.
             regrants: true,
             notice,
             assumes: "no node stands still or is cut off for `regenerate_after`; token numbers grow regardless".into(),
@@ -122,8 +122,7 @@ impl Protocol for Ring {
     }
 
     fn explored() -> Explored<Ring> {
-        // Some node must have ticked, or there is no token. A node's epochs are as many apart as there
-        // are nodes.
+        // No token exists until a node has ticked. Each node's epochs are `nodes` apart.
         let round = |config: &Config, term| term / u64::from(config.nodes);
         Explored { wound_up: true, round, ..Explored::default() }
     }

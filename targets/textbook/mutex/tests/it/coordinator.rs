@@ -1,4 +1,4 @@
-//! One node that everybody asks: three messages, and a restart.
+//! Centralized mutual exclusion: message count and coordinator restart.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use duress_mutex::api::{Ask, Granted, Request, Response};
 use duress_mutex::coordinator::{Config, Coordinator, Record};
 use duress_target_api::{Asker, Effect, Input, Network, RequestId};
 
-/// Does a step, and everything that follows from it. Returns how many messages were sent, and the tokens granted.
+/// Processes an input to quiescence. Returns the message count and the granted tokens.
 fn step(nodes: &mut Network<Coordinator>, node: usize, input: Input<Coordinator>) -> (usize, Vec<u64>) {
     let done = nodes.step([(node, input)]);
     let sent = done.iter().filter(|(_, effect)| matches!(effect, Effect::Send { .. })).count();
@@ -40,10 +40,10 @@ fn three_messages_let_a_client_in_and_out() {
     let mut nodes = cluster(true);
     let (sent, tokens) = step(&mut nodes, 1, acquire(1));
     assert_eq!((sent, tokens.len()), (2, 1));
-    assert!(step(&mut nodes, 2, acquire(2)).1.is_empty(), "somebody is inside");
+    assert!(step(&mut nodes, 2, acquire(2)).1.is_empty(), "the lock is held");
     let out = request(1, Ask::Release { lock: "l".into(), token: tokens[0] });
     let (sent, next) = step(&mut nodes, 1, out);
-    assert_eq!(sent, 2, "it is out, and the next one may enter");
+    assert_eq!(sent, 2, "one release and one grant");
     assert!(next[0] > tokens[0]);
 }
 
@@ -57,5 +57,5 @@ fn a_restart_lets_nobody_in_while_somebody_may_be_inside() {
         step(&mut nodes, 2, acquire(2)).1.len()
     };
     assert_eq!(restart(true, vec![Record { token: 1, lease: Duration::from_secs(1) }]), 0);
-    assert_eq!(restart(false, Vec::new()), 1, "it has forgotten who is inside");
+    assert_eq!(restart(false, Vec::new()), 1, "the coordinator lost the current grant");
 }

@@ -1,8 +1,7 @@
-//! Who is let in first, by Ricart and Agrawala's algorithm, on a network that delivers in any order.
+//! Fairness of the Ricart-Agrawala algorithm under arbitrary message interleavings.
 //!
-//! A request that had heard of another when it was made comes after it; that is the order in which requests *happened*
-//! (L. Lamport, 1978). So who waits is overtaken at most once by anybody who knows of it. The order of clocks on the wall is
-//! something else: whoever asked first may wait for one who asked later, and that is no fault of the algorithm.
+//! Requests are granted in *happened-before* order (L. Lamport, 1978), so a node that has received a request overtakes
+//! it at most once. The algorithm does not guarantee wall-clock order.
 
 use std::time::Duration;
 
@@ -13,31 +12,31 @@ use crate::support::Cluster;
 
 const NODES: usize = 4;
 
-/// A node whose client wants to be let in.
+/// A node's outstanding lock request.
 #[derive(Clone, Default)]
 struct Wish {
-    /// How many messages had been sent before.
+    /// The number of messages sent before the request.
     since: usize,
-    /// Who has heard of it.
+    /// The nodes that have received the request.
     heard: [bool; NODES],
-    /// Whose wishes its node had heard of before.
+    /// The nodes whose requests happened before this one.
     after: [bool; NODES],
-    /// How often each was let in that had heard of it.
+    /// The number of times that each node entered after receiving this request.
     overtaken: [usize; NODES],
 }
 
-/// What was seen in one run.
+/// The fairness properties observed in one run.
 #[derive(Debug, Default, PartialEq)]
 struct Seen {
-    /// Somebody was let in before another of whom it had heard when it asked.
+    /// A grant violated happened-before order.
     unordered: bool,
-    /// How often somebody was overtaken by one who knew of it.
+    /// The maximum number of times that one node overtook a request that it had received.
     bypassed: usize,
-    /// Somebody was let in before another who had asked earlier, by the clock on the wall.
+    /// A grant violated wall-clock order.
     later_first: bool,
 }
 
-/// Lets things happen in this order.
+/// Runs a schedule of acquisitions, releases and deliveries.
 fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> Seen {
     let second = Duration::from_secs(1);
     let config = Config { nodes: NODES as u16, merge_clocks, retry_after: second, wait: second };
@@ -67,7 +66,7 @@ fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> Seen {
                 if let Some((from, to, sent)) = cluster.delivered(*which)
                     && let Some(wish) = &mut wishes[from]
                 {
-                    // Its question was the first thing that it said since.
+                    // The request is the node's first message after `since`, and links are FIFO.
                     wish.heard[to] |= sent > wish.since;
                 }
             }
@@ -103,7 +102,7 @@ proptest! {
     }
 }
 
-/// A judge that went by the clock on the wall would convict a right algorithm; and one by what happened convicts a wrong
+/// A wall-clock fairness check would reject the correct algorithm. The happened-before check rejects only the broken
 /// one.
 #[test]
 fn the_clock_on_the_wall_says_nothing() {

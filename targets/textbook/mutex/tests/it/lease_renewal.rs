@@ -1,5 +1,5 @@
-//! What a renewal leaves on disk. A lease that was granted for long is not over sooner because a renewal was for less:
-//! the client may never have heard that it was renewed.
+//! A short renewal must not shorten a longer persisted lease, because the client may never receive the renewal's
+//! response.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use duress_target_api::{Asker, Effect, Input, Machine, Network, NodeId, RequestI
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Does these steps, and keeps what the first node has on disk. The token that was granted.
+/// Processes `inputs`, records the first node's log, and returns the granted token, if any.
 fn step<M: Machine<Response = Response>>(
     nodes: &mut Network<M>,
     log: &mut Vec<M::Record>,
@@ -29,7 +29,8 @@ fn step<M: Machine<Response = Response>>(
     granted
 }
 
-/// When another client is let in, in seconds: the first was for ten, has renewed for one, and its node was restarted.
+/// Grants a ten-second lease, renews it for one second and restarts the node. Returns the second at which another
+/// client enters.
 fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &M::Config, timer: M::Timer) -> u32 {
     let (mut nodes, mut log): (Network<M>, _) = (Network::new(config, 2), Vec::new());
     let ask = |client, sequence, ask| {
@@ -38,7 +39,8 @@ fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &
     };
     let acquire = |lease| Ask::Acquire { lock: "l".into(), lease };
     step(&mut nodes, &mut log, (0..2).map(|node| (node, Input::Started { recovered: Vec::new() })));
-    let token = step(&mut nodes, &mut log, [(0, ask(1, 1, acquire(SECOND * 10)))]).expect("it is let in");
+    let token =
+        step(&mut nodes, &mut log, [(0, ask(1, 1, acquire(SECOND * 10)))]).expect("the first client acquires the lock");
     step(&mut nodes, &mut log, [(0, ask(1, 2, Ask::Renew { lock: "l".into(), token, lease: SECOND }))]);
 
     nodes.nodes[0] = M::new(config, NodeId(0));
@@ -49,7 +51,7 @@ fn next_one_enters<M: Machine<Request = Request, Response = Response>>(config: &
         nodes.at = SECOND * *seconds;
         step(&mut nodes, &mut log, (0..2).map(|node| (node, Input::Timer(timer)))).is_some()
     };
-    (1..60).find(entered).expect("it is let in at last")
+    (1..60).find(entered).expect("the second client eventually acquires the lock")
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Asking a row and a column, on a network that delivers in any order.
+//! Maekawa's algorithm under arbitrary message reordering.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ proptest! {
             }
             prop_assert!(cluster.inside.len() <= 1, "{:?}", cluster.inside);
         }
-        // Nobody waits for ever, if all that is said arrives.
+        // No request waits forever if all messages are delivered.
         for _ in 0..500 {
             cluster.settle();
             if cluster.inside.is_empty() {
@@ -74,7 +74,7 @@ proptest! {
 fn without_inquiries_some_wait_for_each_other() {
     for inquire in [true, false] {
         let mut cluster = cluster(4, inquire);
-        // All ask at once: each has its own vote, and needs two that others have.
+        // All nodes request at once. Each holds its own vote and needs two that others hold.
         (0..4).for_each(|node| cluster.acquire(node));
         cluster.settle();
         assert_eq!(cluster.inside.len(), usize::from(inquire));

@@ -1,4 +1,4 @@
-//! Asking everybody, on a network that delivers in any order.
+//! The Ricart-Agrawala algorithm under arbitrary message interleavings.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn entering_takes_two_messages_for_each_of_the_others() {
     }
 }
 
-/// Lets things happen in this order; whether two were inside at once.
+/// Runs a schedule and returns whether two clients held the lock at once.
 fn two_inside(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
     let mut cluster = cluster(3, merge_clocks);
     for (what, which) in steps {
@@ -53,7 +53,7 @@ proptest! {
 
 #[test]
 fn clocks_that_are_not_merged_let_two_in() {
-    // n1 has entered often, so its clock is late; n2's stands at its beginning.
+    // n1 enters repeatedly to advance its clock, while n2's stays at zero.
     let mut cluster = cluster(3, false);
     for _ in 0..3 {
         cluster.acquire(0);
@@ -63,7 +63,7 @@ fn clocks_that_are_not_merged_let_two_in() {
         cluster.settle();
     }
     cluster.acquire(0);
-    // n2 says yes; then it wants to enter itself, and is the older one by its own clock. n1 still waits for n3.
+    // n2 replies, then makes its own request with an older timestamp while n1 still waits for n3.
     cluster.deliver(0);
     cluster.acquire(1);
     cluster.deliver(1);

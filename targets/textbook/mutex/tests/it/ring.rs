@@ -1,4 +1,4 @@
-//! The ring in scripts and under random schedules.
+//! Scripted and randomized tests of the token ring.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,14 +14,14 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// A few nodes on a network that delivers within `delay`, one step a millisecond.
+/// A test cluster that advances in one-millisecond steps and takes message delays from `delays`.
 struct Cluster {
     nodes: Vec<Ring>,
     now: u64,
-    /// When, a number that keeps them apart, from, to.
+    /// Messages as (delivery time, sender, receiver, message).
     flying: Vec<(u64, NodeId, NodeId, Message)>,
     timers: Vec<Option<u64>>,
-    /// Whoever stands still.
+    /// The paused nodes.
     still: BTreeSet<usize>,
     answers: Vec<(u64, u64, Result<Granted, Refusal>)>,
     delays: Box<dyn Iterator<Item = u64>>,
@@ -184,7 +184,7 @@ fn a_dead_successor_is_skipped() {
     }
 }
 
-/// Of two alone neither could make a new token.
+/// Without a witness, neither of two nodes can regenerate the token alone.
 #[test]
 fn with_a_witness_one_of_two_goes_on() {
     for (witnesses, serves) in [(0, false), (1, true)] {
@@ -211,7 +211,7 @@ fn a_witness_never_has_the_token() {
     }
 }
 
-/// The flaw that examples/ring-pause.yaml shows: two holders, and numbers that tell them apart.
+/// The flaw shown by examples/ring-pause.yaml: two concurrent holders, distinguished by their fencing tokens.
 #[test]
 fn a_holder_that_stands_still_is_not_waited_for() {
     let mut ring = quick(3);
@@ -232,7 +232,7 @@ fn a_holder_that_stands_still_is_not_waited_for() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// While nobody stands still and messages come soon, holdings don't overlap and numbers grow.
+    /// Without pauses or long delays, leases do not overlap and fencing tokens increase.
     #[test]
     fn one_at_a_time(
         nodes in 2..6u16,
@@ -257,7 +257,7 @@ proptest! {
         prop_assert!(last.1 > 0);
     }
 
-    /// Whoever stands still whenever: numbers grow from grants that are over to those asked for later.
+    /// Under arbitrary pauses, a grant's token exceeds those of all grants completed before its request.
     #[test]
     fn numbers_grow_regardless(
         delays in prop::collection::vec(1..80u64, 50..200),

@@ -1,4 +1,4 @@
-//! A cluster of any of the machines, whose messages are delivered one by one as a test likes.
+//! A cluster of any mutex machine, in which the test controls each message delivery.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use duress_target_api::{Asker, Effect, Effects, Input, Machine, NodeId, Reading,
 
 pub(crate) struct Cluster<M: Machine> {
     nodes: Vec<M>,
-    /// From whom, to whom, what, and how many had been sent before.
+    /// Messages as (sender, receiver, message, send sequence number).
     flying: Vec<(NodeId, NodeId, M::Message, usize)>,
     pub(crate) sent: usize,
-    /// Who was let in and has not left: the node and the token.
+    /// The current lock holders, as (node, token).
     pub(crate) inside: Vec<(usize, u64)>,
-    /// The token of who left last.
+    /// The most recently released token.
     pub(crate) last: u64,
     asked: u64,
 }
@@ -20,7 +20,7 @@ pub(crate) struct Cluster<M: Machine> {
 const NOW: Reading = Reading { wall: Duration::from_millis(5), monotonic: Duration::from_millis(5) };
 
 impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
-    /// Nodes that were started and have told each other what they then say.
+    /// Starts the nodes and delivers their startup messages.
     pub(crate) fn new(config: &M::Config, nodes: u16) -> Cluster<M> {
         let machines = (0..nodes).map(|node| M::new(config, NodeId(node))).collect();
         let mut cluster =
@@ -51,12 +51,12 @@ impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
         }
     }
 
-    /// Delivers one message, whichever it is; those of a link stay in their order.
+    /// Delivers one message selected by `choice`, preserving FIFO order per link.
     pub(crate) fn deliver(&mut self, which: usize) {
         self.delivered(which);
     }
 
-    /// The same. Tells from whom to whom it went, and how many had been sent when it was.
+    /// Like `deliver`, but returns the sender, receiver and send sequence number.
     pub(crate) fn delivered(&mut self, which: usize) -> Option<(usize, usize, usize)> {
         let (from, to, ..) = self.flying.get(which % self.flying.len().max(1))?;
         let first = self.flying.iter().position(|one| (one.0, one.1) == (*from, *to))?;
@@ -65,7 +65,7 @@ impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
         Some((from.0.into(), to.0.into(), sent))
     }
 
-    /// Delivers one message out of any order, and keeps it to deliver it again if `twice`.
+    /// Delivers any message, ignoring FIFO order. With `duplicate`, the message also stays in flight.
     pub(crate) fn scramble(&mut self, which: usize, twice: bool) {
         if !self.flying.is_empty() {
             self.arrive(which % self.flying.len(), twice);
@@ -93,7 +93,7 @@ impl<M: Machine<Request = Request, Response = Response>> Cluster<M> {
         self.ask(node, Ask::Acquire { lock: "l".into(), lease: Duration::from_secs(1) });
     }
 
-    /// Whoever was let in last leaves.
+    /// Releases the most recent grant.
     pub(crate) fn release(&mut self) {
         if let Some((node, token)) = self.inside.pop() {
             assert!(token > self.last, "{token} after {}", self.last);

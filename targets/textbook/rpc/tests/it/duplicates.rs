@@ -1,4 +1,4 @@
-//! Calls that come again: at once, after a restart, and long after their client has gone on.
+//! Duplicate calls that arrive immediately, after a restart, or after the client's next call.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl Server {
 
     fn call(&mut self, sequence: u64, op: Op) -> Reply {
         let who = Asker { client: 1, sequence };
-        self.step(Input::Request { id: RequestId(0), request: Request { who, op } }).expect("it answers")
+        self.step(Input::Request { id: RequestId(0), request: Request { who, op } }).expect("the server responds")
     }
 
     fn count(&mut self) -> Value {
