@@ -10,8 +10,7 @@ use duress_invariants::{locks, sets, split_brain};
 use duress_linearizability::models::register;
 use duress_linearizability::registers;
 
-/// Judges of whole runs, which know of clients, nodes, times and faults, as they are where a scenario
-/// says nothing else.
+/// The checkers that need a whole run (clients, nodes, times and faults), with their default settings.
 const RUNS: &[&dyn Judge] = &[
     &registers::Linearizable { model: register::Register(duress_core::history::Value::Nil) },
     &locks::MutualExclusion { fencing: false, regrants: false },
@@ -23,14 +22,14 @@ const RUNS: &[&dyn Judge] = &[
     &crashes::NodeEnds,
 ];
 
-/// Every judge, in the order in which they are listed: those of whole runs, then [`models::all`]. No
-/// two have the same name. (Nodes' logs are no part of a history: [`duress_health::log_patterns`] judges those.)
+/// All checkers in listing order: those of whole runs, then [`models::all`]. Names are unique.
+/// [`duress_health::log_patterns`] is not among them, because logs are not part of a history.
 #[inline(never)]
 pub fn all() -> impl Iterator<Item = &'static dyn Judge> {
     RUNS.iter().chain(models::all()).copied()
 }
 
-/// The judge of a name.
+/// The checker with this name.
 pub fn named(name: &str) -> Option<&'static dyn Judge> {
     all().find(|judge| judge.name() == name)
 }
@@ -40,28 +39,28 @@ pub fn certifies(name: &str) -> bool {
     name == "linearizable" || named(name).is_none() || models::certifies(name)
 }
 
-/// The judge of a name with these of its options.
+/// The checker with this name, configured with `options`.
 pub fn chosen(name: &str, options: &duress_core::plugin::Opts) -> Option<Box<dyn Judge>> {
     let judge = named(name)?;
     Some(judge.with(options).unwrap_or_else(|| Box::new(judge)))
 }
 
-/// What a run of ours is judged by: `own` judges of its answers; where a node `leads`, that one does
-/// at a time; that every fault is proven; and that at least `min_ok` operations succeeded.
+/// The checkers of a run: `own`, split-brain detection if the target has a leader, fault verification, and the check
+/// that at least `min_ok` operations succeeded.
 pub fn of_a_run(own: Vec<Box<dyn Judge>>, leads: bool, min_ok: u64) -> Vec<Box<dyn Judge>> {
     let split_brain = leads.then(|| Box::new(split_brain::SplitBrain) as Box<dyn Judge>);
     let core = split_brain
         .into_iter()
         .chain([Box::new(faults::FaultsProven) as Box<dyn Judge>, Box::new(stats::Stats { min_ok }) as Box<dyn Judge>]);
     let core: Vec<_> = core.collect();
-    // Whoever names one of these gets it once, with the run's own limits.
+    // A mandatory checker that `own` also lists runs once, with the run's limits.
     let mut all = own;
     all.retain(|judge| core.iter().all(|always| always.name() != judge.name()));
     all.extend(core);
     all
 }
 
-/// All judges as the core knows them.
+/// The names and options of all checkers, for parsing scenarios.
 pub fn plugs() -> &'static [duress_core::plugin::Judge] {
     static PLUGS: OnceLock<Vec<duress_core::plugin::Judge>> = OnceLock::new();
     PLUGS.get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Did a node or one of its sidecars exit, without being asked to and without a fault that explains it?
+//! Detects exits of nodes and sidecars that were not requested and that no fault explains.
 
 use duress_checker_api::{Class, Judge, Report, Run, Settings, text};
 use duress_core::history::observed::SidecarExit;

@@ -1,9 +1,9 @@
-//! Did the faults really happen? A fault that silently did nothing would make a green run a lie.
+//! Checks that faults took effect. Otherwise a valid verdict would mean nothing.
 
 use duress_checker_api::{Class, FaultSpan, Judge, Report, Run, Settings, text};
 use duress_core::history::{Operation, Stage};
 
-/// How many reasons are given.
+/// The maximum number of problems in the explanation.
 const SHOWN: usize = 20;
 
 /// The metric by which evidence says that a disk fault hit disks that the target does not use.
@@ -52,7 +52,7 @@ impl Judge for FaultsProven {
             let ops = text::count(exercised, "operation");
             Report::valid(self.name(), format!("{faults} proven and healed; {ops} ran while one was in force."))
         };
-        // One alone is told by the summary.
+        // The summary already shows a single problem.
         report.explanation.extend(doubts.iter().take(SHOWN).filter(|_| doubts.len() > 1).cloned());
         if doubts.len() > SHOWN {
             report.explanation.push(format!("… and {} more.", doubts.len() - SHOWN));
@@ -93,7 +93,7 @@ fn explain_losses(run: &Run<'_>, report: &mut Report) {
     }
 }
 
-/// Why a fault is not proven, if it isn't.
+/// The reason why a fault is unverified, if it is.
 fn doubt(fault: &FaultSpan) -> Option<String> {
     let name = if fault.what.is_empty() { "(never applied)" } else { &fault.what };
     // The number of an unscheduled fault means nothing to the user.
@@ -110,7 +110,7 @@ fn doubt(fault: &FaultSpan) -> Option<String> {
     if fault.start.is_none() {
         return because("was never applied.".into());
     }
-    // What was measured against its effect comes first: it is why the rest may be missing.
+    // Report contradicting evidence first, because it explains why other evidence is missing.
     for (stage, claim) in [(Stage::Start, "taken effect"), (Stage::End, "been healed")] {
         if let Some(against) = fault.evidence.iter().find(|e| e.stage == stage && !e.proven) {
             if against.measured.contains_key(UNUSED_DISKS) {
@@ -133,8 +133,8 @@ fn doubt(fault: &FaultSpan) -> Option<String> {
     None
 }
 
-/// How many operations were under way while some fault was in force. Those that it caught in flight count:
-/// they are the ones that it can break, and a crash of most nodes may leave no client free to begin another.
+/// The number of operations that overlap an active fault. Operations in flight at the injection count: they are the
+/// most exposed, and after a crash of most nodes no client may be free to start another.
 fn exercised(run: &Run<'_>) -> usize {
     // Faults may overlap: count on the union of their spans.
     let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, f.end.unwrap_or(run.end)))).collect();

@@ -1,7 +1,7 @@
-//! Service level: did the target do what was asked for as often, as quickly and as cheaply as was asked for?
+//! Checks limits on availability, latency and message cost.
 //!
-//! The figures are those of [`crate::stats`]. They are promises like any other only if somebody made them, so this
-//! checker is used where a scenario says `min_available`, `max_latency` or `max_messages`.
+//! The metrics come from [`crate::stats`]. The checker runs when a scenario sets `min_available`, `max_latency` or
+//! `max_messages`.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
 
-/// Checks what was asked for; what is `None` wasn't.
+/// The service-level checker. A limit of `None` is not checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServiceLevel {
-    /// The least share of the main phase's windows of 100 ms in which something succeeded, in percent.
+    /// The minimum percentage of the main phase's 100 ms windows that contain a successful operation.
     pub min_available: Option<f64>,
-    /// The longest that an operation may take that succeeds.
+    /// The maximum latency of a successful operation.
     pub max_latency: Option<Duration>,
-    /// How many messages nodes may send for each operation, on average.
+    /// The maximum mean number of messages per operation.
     pub max_messages: Option<f64>,
 }
 
@@ -51,7 +51,7 @@ impl Judge for ServiceLevel {
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         let service = stats::service(run);
-        // What was seen, whether it is what was asked for, and that.
+        // For each limit: the measurement and whether it passes, and the limit as text.
         let mut found: Vec<(Option<(String, bool)>, String)> = Vec::new();
         if let Some(asked) = self.min_available {
             let seen = service.availability.map(|share| share * 100.0);
@@ -71,7 +71,7 @@ impl Judge for ServiceLevel {
         let sentences = found.iter().filter_map(|(seen, asked)| Some(format!("{}; {asked}.", seen.as_ref()?.0)));
         let summary = sentences.collect::<Vec<_>>().join(" ");
         let mut report = if !run.complete && !found.is_empty() {
-            // Whatever ended it, a host that was lost perhaps, may have been in the way before.
+            // The cause of the early end, such as a lost host, may have distorted the metrics.
             Report::unknown(self.name(), Class::Inconclusive, format!("Of a part of the run only. {summary}"))
         } else if found.iter().flat_map(|(seen, _)| seen).any(|(_, kept)| !kept) {
             Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) }

@@ -1,9 +1,8 @@
-//! What was done and how it went: counts, latencies, throughput, availability, recovery. Judges
-//! only one thing, whether enough succeeded for the other checkers' verdicts to mean something.
+//! Computes counts, latencies, throughput, availability and recovery times. Its only check is that enough operations
+//! succeeded for the other verdicts to be meaningful.
 //!
-//! Figures are named `ok`, `fail`, `info`, `throughput_per_s`, `availability`, `longest_outage_ms`,
-//! `availability_<node>`, `<operation>_p99_ms`, `recovery_ms` and so on; shares are between 0 and
-//! 1. Latencies are exact, of operations that succeeded, from invocation to completion.
+//! Metrics have names such as `ok`, `throughput_per_s`, `availability_<node>`, `<operation>_p99_ms` and `recovery_ms`.
+//! Shares are between 0 and 1. Latencies are exact, and cover successful operations from invocation to completion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,13 +16,13 @@ use crate::maelstrom::{is_maelstrom, messages_per_operation};
 /// Availability is counted in windows of this length.
 const WINDOW: Duration = Duration::from_millis(100);
 
-/// What a node states that has come to a decision, with the number of rounds that it took.
+/// The fact that a node reports when it decides. Its value is the number of rounds.
 const ROUNDS: &str = "decides-in-rounds";
 
-/// Counts what happened.
+/// The `stats` checker.
 #[derive(Clone, Copy, Debug)]
 pub struct Stats {
-    /// With fewer operations than this that succeeded, a verdict means nothing.
+    /// The minimum number of successful operations for a valid verdict.
     pub min_ok: u64,
 }
 
@@ -50,7 +49,7 @@ impl Judge for Stats {
         let availability = availability(run, main);
         let recoveries = recoveries(run);
 
-        // What the harness asks before and after the clients' work says nothing of that.
+        // Probes and final reads do not count towards the minimum.
         let clients = || run.operations.iter().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
         let (worked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
         let mut report = if (succeeded as u64) < self.min_ok {
@@ -122,9 +121,9 @@ impl Judge for Stats {
     }
 }
 
-/// What a target did for its clients in the main phase; `None` is what can't be told.
+/// The service metrics of the main phase. `None` means not measurable.
 pub(crate) struct Service {
-    /// The share of its windows in which something succeeded, of those in which something was wanted.
+    /// Among the windows with a pending operation, the share with a successful one.
     pub availability: Option<f64>,
     /// The longest latency of an operation that succeeded.
     pub longest: Option<Duration>,
@@ -143,7 +142,7 @@ pub(crate) fn service(run: &Run<'_>) -> Service {
     }
 }
 
-/// How many operations succeeded in a second of the main phase.
+/// Successful operations per second in the main phase.
 fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
     let seconds = text::between(main.0, main.1).as_secs_f64();
     let ended = run.confirmed().filter_map(|(_, o)| o.ended()).filter(|at| *at >= main.0 && *at < main.1).count();
@@ -161,7 +160,7 @@ fn sent_each(run: &Run<'_>, what: &str, main: (Time, Time), throughput: f64) -> 
     (each.is_finite() && each >= 0.05).then_some(each)
 }
 
-/// In how many rounds nodes came to a decision, where they say so: on average, and at most.
+/// The mean and maximum number of rounds to decide, if nodes report them.
 fn rounds(run: &Run<'_>) -> Option<(f64, u64)> {
     let decided = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Fact(fact) if fact.what == ROUNDS => fact.value.as_u64(),
@@ -201,7 +200,7 @@ fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, Kind> {
     kinds
 }
 
-/// The reason that most operations had which did not succeed, as the end of a sentence.
+/// A sentence suffix that names the most frequent error.
 fn mostly(run: &Run<'_>) -> String {
     let mut errors: BTreeMap<String, usize> = BTreeMap::new();
     for error in run.operations.iter().filter_map(|operation| operation.error.as_ref()) {
@@ -212,7 +211,7 @@ fn mostly(run: &Run<'_>) -> String {
     most.map_or_else(String::new, |(error, _)| format!(", mostly because of `{error}`"))
 }
 
-/// The smallest of sorted latencies that `per_mille` of a thousand don't exceed.
+/// The nearest-rank percentile of sorted latencies, in thousandths.
 fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
     let rank = (sorted.len() * per_mille).div_ceil(1000).max(1);
     sorted.get(rank - 1).map(|nanos| Duration::from_nanos(*nanos))
@@ -264,8 +263,8 @@ fn errors_table(run: &Run<'_>) -> Option<Table> {
     (!rows.is_empty()).then(|| Table { title: "Errors".into(), columns, rows })
 }
 
-/// How many messages or bytes nodes sent each other in a second of the main phase, where they are counted. They are told
-/// from time to time, and from zero by each life of a node.
+/// Messages or bytes per second between nodes in the main phase, if they are counted. The counters are sampled
+/// periodically, and restart from zero in each incarnation.
 fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
     struct Counted {
         since: Time,
@@ -290,7 +289,7 @@ fn sent(run: &Run<'_>, what: &str, main: (Time, Time)) -> Option<f64> {
     hosts.values().map(rate).sum()
 }
 
-/// From the start of the main phase to the start of the next; in a history without phases, all.
+/// The start and end of the main phase, or of the whole history if it has no phases.
 fn main_phase(run: &Run<'_>) -> (Time, Time) {
     let start = run.phase_start(Phase::Main);
     let next = run.phases.iter().find(|(phase, ..)| *phase != Phase::Main).map(|(_, time, _)| *time);
@@ -302,7 +301,7 @@ fn main_phase(run: &Run<'_>) -> (Time, Time) {
 struct Availability {
     /// The share of windows in which some client succeeded; `None` if there are no windows.
     overall: Option<f64>,
-    /// The same of operations that a node answered.
+    /// The same share, by responding node.
     by_node: BTreeMap<Host, f64>,
 }
 
@@ -321,7 +320,7 @@ fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
             }
         }
     }
-    // Where nobody wanted anything, nothing was missing.
+    // A window without pending operations does not count as unavailable.
     let mut wants: Vec<(u64, u64)> = Vec::new();
     for operation in run.operations.iter().filter(|o| !o.op.is_probe()) {
         let place = |at: Time| at.0.saturating_sub(start.0) / window;
@@ -351,8 +350,7 @@ fn availability(run: &Run<'_>, (start, end): (Time, Time)) -> Availability {
     Availability { overall: Some(share(overall)), by_node }
 }
 
-/// The longest time of the main phase in which nothing succeeded though something was asked for: when it began, and how long
-/// it was.
+/// The start and length of the longest period of the main phase with requests but no success.
 pub fn outage(run: &Run<'_>) -> (Time, Duration) {
     longest_outage(run, main_phase(run))
 }
@@ -364,7 +362,7 @@ fn longest_outage(run: &Run<'_>, (start, end): (Time, Time)) -> (Time, Duration)
     let ends = succeeded.iter().copied().chain([end]);
     let begins = [start].into_iter().chain(succeeded.iter().copied());
     let asked = |from: Time, to: Time| {
-        // From the first that was asked for meanwhile.
+        // The outage starts at the first invocation in the gap.
         let first = run.operations.partition_point(|operation| operation.began() < from);
         let first = run.operations.get(first).map(|operation| operation.began()).filter(|at| *at < to);
         first.map_or((from, Duration::ZERO), |first| (first, text::between(first, to)))
@@ -391,8 +389,7 @@ fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Tabl
     Some(Table { title: "Availability".into(), columns, rows })
 }
 
-/// The nodes that never led, where only those that led have answered: that they serve nobody is no outage
-/// of theirs.
+/// The nodes that never led, provided that only leaders responded. Their silence is not an outage.
 fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>) -> BTreeSet<&'r Host> {
     let mut led = BTreeSet::new();
     let mut known = BTreeSet::new();
@@ -408,14 +405,14 @@ fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>)
     if only_leaders { known.difference(&led).copied().collect() } else { BTreeSet::new() }
 }
 
-/// How long it took until something succeeded again.
+/// The time until the next successful operation.
 struct Recovery {
-    /// After what.
+    /// A description of the starting event.
     after: String,
     at: Time,
-    /// `None`: nothing did.
+    /// `None` if no operation succeeded afterwards.
     took: Option<Duration>,
-    /// Of the whole run, after everything had been healed.
+    /// Whether this is the final recovery, after all faults were healed.
     last: bool,
 }
 
@@ -424,7 +421,7 @@ struct Recovery {
 fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
     let mut ok: Vec<&Operation> = run.confirmed().map(|(_, operation)| operation).collect();
     ok.sort_by_key(|operation| operation.began());
-    // Of the operations from here on, the earliest completion.
+    // Suffix minima of the completion times.
     let mut earliest: Vec<Time> = ok.iter().map(|o| o.ended().unwrap_or(o.began())).collect();
     for at in (1..earliest.len()).rev() {
         earliest[at - 1] = earliest[at - 1].min(earliest[at]);

@@ -8,7 +8,7 @@ use crate::proof::Ops;
 use crate::registers::Label;
 use crate::{Labelled, Named, Request};
 
-/// Decisions about one operation.
+/// The random decisions for one operation.
 pub(crate) struct Draws {
     seed: Seed,
     /// Its number among all operations, from zero.
@@ -19,7 +19,7 @@ pub(crate) struct Draws {
 }
 
 impl Draws {
-    /// A number below a bound; a different one for each question.
+    /// A number below `bound`, independent for each `key`.
     pub(crate) fn below(&self, question: u64, bound: u64) -> u64 {
         self.seed.decide(&[20 + question, self.number.into()]).below(bound)
     }
@@ -29,7 +29,7 @@ impl Draws {
         self.values.is_none()
     }
 
-    /// A value to write: one of the domain, or a new one. From one on.
+    /// A value to write, starting at 1: either from the bounded domain, or unique.
     pub(crate) fn value(&self) -> i64 {
         match self.values {
             Some(values) => self.below(0, values.max(1).into()) as i64 + 1,
@@ -38,11 +38,11 @@ impl Draws {
     }
 }
 
-/// An operation in the words of a history.
+/// An operation as history values.
 pub(crate) struct Written {
     pub(crate) function: Function,
     pub(crate) argument: Value,
-    /// What it returns if it succeeds.
+    /// The result if the operation succeeds.
     pub(crate) result: Value,
 }
 
@@ -52,27 +52,27 @@ impl Written {
     }
 }
 
-/// A value that nobody ever writes: above all others.
+/// A value that is larger than any written value.
 pub(crate) const FOREIGN: i64 = 1 << 40;
 
-/// A model that histories can be made of.
+/// A model for which histories can be generated.
 pub(crate) trait Sample: Sync {
-    /// The object.
+    /// The sequential specification.
     type Spec: SequentialSpec<Op: Clone> + Clone + PartialEq;
 
     /// The model's name.
     fn model(&self) -> &'static str;
 
-    /// What can be wrong.
+    /// The anomalies that can be planted.
     fn anomalies(&self) -> &'static [Named];
 
-    /// The object at first.
+    /// The initial state.
     fn initial(&self) -> Self::Spec;
 
-    /// What a process asks next. `held`: how many grants it has; `state`: how the object is.
+    /// Draws the next operation of a process, which holds `held` lock grants.
     fn draw(&self, draws: &Draws, process: u64, held: u32, state: &Self::Spec) -> <Self::Spec as SequentialSpec>::Op;
 
-    /// An operation in words; without a result, its result doesn't count.
+    /// Encodes an operation. If `ret` is `None`, the encoded result is meaningless.
     fn write(
         &self,
         op: &<Self::Spec as SequentialSpec>::Op,
@@ -89,13 +89,13 @@ pub(crate) trait Sample: Sync {
         0
     }
 
-    /// Whether an operation takes effect if nobody learns of it; `None`: it may or may not.
+    /// Whether an indeterminate operation must take effect. `None` leaves it to chance.
     fn forced(&self, _: &<Self::Spec as SequentialSpec>::Op) -> Option<bool> {
         None
     }
 
-    /// Does something wrong instead of the operation, if this is a fit place. `older` is a state
-    /// that was surely over when the operation was invoked.
+    /// Executes `op` with the anomaly, if the anomaly applies to it. `older` is a state that had definitely been
+    /// replaced before the invocation.
     fn deviate(
         &self,
         anomaly: &str,
@@ -104,11 +104,10 @@ pub(crate) trait Sample: Sync {
         op: &<Self::Spec as SequentialSpec>::Op,
     ) -> Option<<Self::Spec as SequentialSpec>::Ret>;
 
-    /// Whether operations that surely followed each other prove the anomaly; given that values are
-    /// used once.
+    /// Whether real-time order proves the anomaly, assuming unique values.
     fn proves(&self, anomaly: &str, ops: &Ops<'_>, planted: usize) -> bool;
 
-    /// Whether an anomaly is proven even if values are used again.
+    /// Whether the proof of this anomaly requires unique values.
     fn needs_unique(&self, anomaly: &str) -> bool {
         anomaly != "phantom"
     }
@@ -119,7 +118,7 @@ pub(crate) trait Sample: Sync {
     }
 }
 
-/// The same for every kind of sample.
+/// The object-safe form of [`Sample`].
 pub(crate) trait Maker: Sync {
     fn model(&self) -> &'static str;
     fn anomalies(&self) -> &'static [Named];
@@ -143,13 +142,13 @@ impl<S: Sample> Maker for S {
 type Op<S> = <<S as Sample>::Spec as SequentialSpec>::Op;
 type Ret<S> = <<S as Sample>::Spec as SequentialSpec>::Ret;
 
-/// How many states an object's past holds.
+/// The number of past states that are kept per object.
 const PAST: usize = 4;
 
 struct Asked<S: Sample> {
     key: usize,
     op: Op<S>,
-    /// What it returned; `None` before it took effect.
+    /// The result, or `None` until the operation takes effect.
     ret: Option<Ret<S>>,
 }
 
@@ -164,7 +163,7 @@ struct Making<'s, S: Sample> {
     seed: Seed,
     request: &'s Request,
     objects: Vec<S::Spec>,
-    /// Of each object, states that were replaced lately, and by which operation.
+    /// For each object, its recent states and the operations that replaced them.
     past: Vec<Vec<(S::Spec, usize)>>,
     asked: Vec<Asked<S>>,
     operations: Vec<Operation>,
@@ -227,7 +226,7 @@ impl<'s, S: Sample> Making<'s, S> {
                     } else if self.effect(op) {
                         None
                     } else {
-                        // It waits; and if nobody gets on any more it is given up.
+                        // The operation blocks. It fails if no client makes progress.
                         idle_steps += 1;
                         (idle_steps as usize > clients * 8).then_some(Outcome::Fail)
                     };
@@ -247,8 +246,7 @@ impl<'s, S: Sample> Making<'s, S> {
         self.finish()
     }
 
-    /// Whether its process holds nothing if nobody learns of an operation's end: it is never heard
-    /// of again.
+    /// Whether the operation may be indeterminate. Its process then retires, so it must not be left holding a lock.
     fn lets_go(&self, op: usize, held: u32) -> bool {
         let op = &self.asked[op].op;
         let takes_effect = self.sample.forced(op) == Some(true);
@@ -269,7 +267,7 @@ impl<'s, S: Sample> Making<'s, S> {
         let number = self.asked.len();
         let keys = self.request.keys.max(1);
         let key = self.seed.decide(&[6, number as u64]).below(keys.into()) as usize;
-        // A process that holds something goes on with what it holds.
+        // A process that holds a lock stays on that key.
         let last = (held > 0).then(|| self.operations.iter().rposition(|o| o.process.0 == process)).flatten();
         let key = last.map_or(key, |last| self.asked[last].key);
         let Request { values, operations, .. } = *self.request;
@@ -311,7 +309,7 @@ impl<'s, S: Sample> Making<'s, S> {
         };
     }
 
-    /// Lets an operation take effect. False if it has to wait.
+    /// Applies an operation. Returns false if it blocks.
     fn effect(&mut self, op: usize) -> bool {
         let Asked { key, op: asked, .. } = &self.asked[op];
         let (key, invoked) = (*key, self.operations[op].invoked.index);

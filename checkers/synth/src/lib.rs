@@ -1,12 +1,10 @@
-//! Labelled histories from a seed: what clients of a correct object could have seen, or that with
-//! one anomaly planted. For benchmarks, fuzzing, and trying other checkers.
+//! Generates labelled histories from a seed, either correct or with one planted anomaly. They serve benchmarks, fuzzing
+//! and comparisons with other checkers.
 //!
-//! [`registers()`] makes those of registers in the form that [`duress_linearizability::engine`] takes, and
-//! [`imported`] those of any of [`duress_linearizability::all`]'s linearizable objects as if they had been
-//! read from a file. Both simulate clients of an object, each operation taking effect at one
-//! moment between its invocation and its return, so a history is valid by construction. An anomaly
-//! is a moment at which the object does something else; its label is [`Label::Invalid`] only if
-//! operations that surely followed each other prove it.
+//! [`registers()`] produces input for [`duress_linearizability::engine`], and [`imported`] produces a history of any
+//! supported model, as if read from a file. Both simulate clients whose operations take effect at one instant between
+//! invocation and completion, so histories are valid by construction. A planted anomaly is labelled [`Label::Invalid`]
+//! only if real-time order proves it.
 
 mod client;
 mod proof;
@@ -20,29 +18,28 @@ use duress_core::seed::Seed;
 
 pub use self::registers::{Anomaly, Generated, Label, Options, registers};
 
-/// What a generated history of a model is like.
+/// The parameters of a generated history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
-    /// How many operations.
+    /// The number of operations.
     pub operations: u32,
-    /// How many clients; each has one operation in progress at most, indeterminate ones apart.
+    /// The number of clients. Each has at most one pending operation, not counting indeterminate ones.
     pub clients: u32,
-    /// How many objects; clients choose among them at random.
+    /// The number of objects, which clients choose at random.
     pub keys: u32,
-    /// How many different values there are; `None`: each is used once.
+    /// The number of distinct values, or `None` for unique values.
     pub values: Option<u32>,
-    /// The share of operations of which nobody learns whether they took effect. About half of them
-    /// do.
+    /// The share of indeterminate operations. About half of them take effect.
     pub indeterminate: f64,
     /// The share of operations that fail without an effect.
     pub failed: f64,
-    /// What is wrong with it, by one of the names of [`anomalies`].
+    /// The anomaly to plant, as [`anomalies`] names it.
     pub anomaly: Option<String>,
-    /// Of transactions: what the database keeps; `None`: all there is.
+    /// The isolation level of transactions. Default: strict serializability.
     pub level: Option<Level>,
-    /// Of transactions: how many micro-operations they have at most.
+    /// The maximum number of micro-operations per transaction.
     pub steps: u32,
-    /// Of transactions: how unevenly keys are chosen, as the exponent of Zipf's law.
+    /// The Zipf exponent of the transactions' key distribution.
     pub skew: f64,
 }
 
@@ -64,26 +61,25 @@ impl Default for Request {
     }
 }
 
-/// A history and what it must be judged to be.
+/// A history and its expected verdict.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Labelled {
-    /// The history. Moments count its entries, as lines do.
+    /// The history, with one line per entry.
     pub history: Imported,
-    /// What it is.
+    /// The expected verdict.
     pub label: Label,
-    /// The operation, by its index, that the anomaly was planted at; `None` if there was no fit
-    /// place.
+    /// The index of the operation with the anomaly, or `None` if no operation was suitable.
     pub planted: Option<usize>,
 }
 
-/// Why no history can be generated.
+/// A request that cannot be generated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unfit {
-    /// Histories of this model can't be generated; those of these can.
+    /// The model is unsupported. Holds the supported models.
     Model(Vec<&'static str>),
-    /// The model has no such anomaly; it has these.
+    /// The anomaly is unknown. Holds the model's anomalies.
     Anomaly(Vec<&'static str>),
-    /// Something else can't be had.
+    /// Another parameter is invalid.
     Other(String),
 }
 
@@ -99,7 +95,7 @@ impl std::fmt::Display for Unfit {
 
 impl std::error::Error for Unfit {}
 
-/// An anomaly's name, and what it is in one line.
+/// An anomaly's name and one-line description.
 pub type Named = (&'static str, &'static str);
 
 /// The models of which histories can be generated, by name.
@@ -107,20 +103,19 @@ pub fn models() -> Vec<&'static str> {
     samples::ALL.iter().map(|sample| sample.model()).chain(transactions::MODELS.map(|(name, _)| name)).collect()
 }
 
-/// What can be wrong with a model's histories; `None` if none can be generated.
+/// The anomalies of a model, or `None` if the model is unsupported.
 pub fn anomalies(model: &str) -> Option<Vec<Named>> {
     let sample = samples::ALL.iter().find(|sample| sample.model() == model);
     sample.map(|sample| sample.anomalies().to_vec()).or_else(|| transactions::anomalies(model))
 }
 
-/// How many times a history is made anew if its anomaly could not be proven, and up to which size.
+/// The maximum number of attempts to generate a provable anomaly.
 const ATTEMPTS: u64 = 24;
 
-/// Larger histories are made once: in them there is always a fit place.
+/// Larger histories get one attempt, because they always have a suitable operation.
 const LARGE: u32 = 100_000;
 
-/// Generates a history of a model: a function of the seed and the request. With an anomaly, a few
-/// are tried for one that provably has it.
+/// Generates a history of a model, deterministically. With an anomaly, it retries until the anomaly is provable.
 pub fn imported(model: &str, seed: Seed, request: &Request) -> Result<Labelled, Unfit> {
     if let Some((_, kind)) = transactions::MODELS.into_iter().find(|(name, _)| *name == model) {
         return transactions::imported(kind, seed, request).map_err(Unfit::Other);

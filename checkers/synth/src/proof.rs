@@ -1,5 +1,5 @@
-//! Operations that surely followed each other, and what they prove. Looks at the finished history
-//! only, and shares nothing with the checkers.
+//! Proves planted anomalies from real-time order. It inspects only the finished history, and shares no code with the
+//! checkers.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) struct Ops<'h> {
 }
 
 impl<'h> Ops<'h> {
-    /// Those on the object of one operation.
+    /// The operations on the same object as `operation`.
     pub(crate) fn of(history: &'h Imported, operation: usize) -> Ops<'h> {
         let key = &history.operations[operation].op.key;
         let at = (0..history.operations.len()).filter(|at| history.operations[*at].op.key == *key).collect();
@@ -24,7 +24,7 @@ impl<'h> Ops<'h> {
         &self.history.operations[at]
     }
 
-    /// All, and those that succeeded.
+    /// All operations on the object.
     pub(crate) fn all(&self) -> impl Iterator<Item = &'h Operation> + use<'_, 'h> {
         self.at.iter().map(|at| &self.history.operations[*at])
     }
@@ -33,24 +33,24 @@ impl<'h> Ops<'h> {
         self.all().filter(|op| op.outcome == Outcome::Ok)
     }
 
-    /// Those that may have taken effect.
+    /// The operations that may have taken effect.
     pub(crate) fn possible(&self) -> impl Iterator<Item = &'h Operation> + use<'_, 'h> {
         self.all().filter(|op| op.outcome != Outcome::Fail)
     }
 }
 
-/// The pairs of these of which one is the `planted`. O(n).
+/// The ordered pairs that include the planted element. O(n).
 fn pairs_with<T>(all: &[T], planted: impl Fn(&T) -> bool) -> impl Iterator<Item = (&T, &T)> {
     let planted = all.iter().find(|one| planted(one));
     planted.into_iter().flat_map(move |planted| all.iter().flat_map(move |other| [(planted, other), (other, planted)]))
 }
 
-/// When it surely had taken effect; never if nobody knows that it did.
+/// The index by which the operation had definitely taken effect, or `u64::MAX` if it did not succeed.
 pub(crate) fn end(op: &Operation) -> u64 {
     op.completed.filter(|_| op.outcome == Outcome::Ok).map_or(u64::MAX, |end| end.index)
 }
 
-/// One surely took effect before the other.
+/// Whether `a` completed successfully before `b` was invoked.
 pub(crate) fn precedes(a: &Operation, b: &Operation) -> bool {
     end(a) < b.invoked.index
 }
@@ -66,8 +66,7 @@ fn result(op: &Operation) -> Option<&Value> {
 
 type Cells = Vec<(Value, Value)>;
 
-/// Registers whose values are written once: a read of one that had surely been overwritten, or of
-/// some but not all that one operation wrote.
+/// Proves a stale or torn read of registers with unique values.
 pub(crate) fn overwritten(ops: &Ops<'_>, planted: usize, parts: fn(&Operation) -> (Cells, Cells)) -> bool {
     let planted = ops.get(planted);
     let mut writers: BTreeMap<(Value, Value), &Operation> = BTreeMap::new();
@@ -96,7 +95,7 @@ pub(crate) fn overwritten(ops: &Ops<'_>, planted: usize, parts: fn(&Operation) -
     })
 }
 
-/// What an operation on one register saw and set.
+/// The cells that a register operation read and wrote.
 pub(crate) fn register(op: &Operation) -> (Cells, Cells) {
     let cell = |value: &Value| vec![(Value::Nil, value.clone())];
     match (&op.op.f, op.op.value.as_sequence()) {
@@ -106,7 +105,7 @@ pub(crate) fn register(op: &Operation) -> (Cells, Cells) {
     }
 }
 
-/// What a transaction on several registers saw and set.
+/// The cells that a transaction read and wrote.
 pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
     let (mut read, mut written) = (Vec::new(), Vec::new());
     let steps = result(op).unwrap_or(&op.op.value).as_sequence().unwrap_or_default();
@@ -123,7 +122,7 @@ pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
     (read, written)
 }
 
-/// A lock granted while surely held by another, or by as many as there are.
+/// Proves that a lock was granted while it was held.
 pub(crate) fn held(ops: &Ops<'_>, planted: usize, owned: bool) -> bool {
     let grant = ops.get(planted);
     let (from, to) = (grant.invoked.index, end(grant));
@@ -143,7 +142,7 @@ pub(crate) fn held(ops: &Ops<'_>, planted: usize, owned: bool) -> bool {
     holds.values().any(|holds| *holds > i64::from(!owned))
 }
 
-/// A release by somebody who can't have held the lock.
+/// Proves a release by a process that cannot have held the lock.
 pub(crate) fn not_held(ops: &Ops<'_>, planted: usize) -> bool {
     let release = ops.get(planted);
     let before = |op: &&Operation| op.process == release.process && op.invoked.index <= release.invoked.index;
@@ -151,7 +150,7 @@ pub(crate) fn not_held(ops: &Ops<'_>, planted: usize) -> bool {
     ops.ok().filter(before).filter(|op| op.op.f == Function::Release).count() > acquired
 }
 
-/// A token that is not above that of a grant that surely came before, or is that of another.
+/// Proves that a fencing token repeats, or is not above that of an earlier grant.
 pub(crate) fn old_token(ops: &Ops<'_>, planted: usize) -> bool {
     let grant = ops.get(planted);
     let token = |op: &Operation| result(op).and_then(Value::as_int);
@@ -160,7 +159,7 @@ pub(crate) fn old_token(ops: &Ops<'_>, planted: usize) -> bool {
     others.any(|op| precedes(op, grant) || token(op) == token(grant))
 }
 
-/// A count that is not between what had surely and what can possibly have been added, among the next hundred reads.
+/// Proves that one of the next hundred reads is outside the bounds given by the definite and the possible adds.
 pub(crate) fn miscounted(ops: &Ops<'_>, planted: usize) -> bool {
     let amount = |op: &Operation| op.op.value.as_int().unwrap_or_default();
     let adds = || ops.possible().filter(|op| op.op.f == Function::Add);
@@ -176,7 +175,7 @@ pub(crate) fn miscounted(ops: &Ops<'_>, planted: usize) -> bool {
     })
 }
 
-/// An element of a set that was surely there was not seen, or the other way round.
+/// Proves that a read of a set missed a completed add or remove.
 pub(crate) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let sees = |look: &Operation, element: &Value| match (result(look), &look.op.f) {
@@ -200,7 +199,7 @@ pub(crate) fn wrong_element(ops: &Ops<'_>, planted: usize) -> bool {
     })
 }
 
-/// Which of two elements that are both inside is taken first.
+/// The removal order of a container.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum First {
     Earlier,
@@ -208,8 +207,7 @@ pub(crate) enum First {
     Smaller,
 }
 
-/// Elements of a container that came out wrongly: twice, too early, or never although others
-/// behind them did.
+/// Proves that an element of a container was removed twice, removed too early, or skipped.
 pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
     let planted = ops.get(planted);
     let inserts = |op: &Operation| is(op, &["enqueue", "push", "insert"]);
@@ -230,7 +228,7 @@ pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
             perhaps_taken = true;
         }
     }
-    // Surely inside until after an operation.
+    // Whether the value definitely stays in the container until after `op`.
     let stays = |value: &Value, op: &Operation| match removals.get(value) {
         Some(removal) => precedes(op, removal),
         None => !perhaps_taken,
@@ -258,7 +256,7 @@ pub(crate) fn misplaced(ops: &Ops<'_>, planted: usize, first: First) -> bool {
     insertions.values().any(|kept| wrong(kept, planted))
 }
 
-/// An element that was surely in a log and was not read, or read in another place than elsewhere.
+/// Proves that a log entry is missing from a read, or has inconsistent offsets.
 pub(crate) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let appends: Vec<&Operation> = ops.ok().filter(|op| op.op.f == Function::Append).collect();
@@ -287,7 +285,7 @@ pub(crate) fn unlogged(ops: &Ops<'_>, planted: usize) -> bool {
     })
 }
 
-/// A text that lacks what had surely been appended to it.
+/// Proves that a read misses a completed append.
 pub(crate) fn unread_append(ops: &Ops<'_>, planted: usize) -> bool {
     let planted = ops.get(planted);
     let ok: Vec<&Operation> = ops.ok().collect();

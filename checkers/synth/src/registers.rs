@@ -1,27 +1,26 @@
-//! Labelled histories of registers, from a seed: what clients of correct registers could have
-//! seen, or that with one anomaly planted. For benchmarks, fuzzing, and trying other checkers.
+//! Generates labelled register histories in the engine's packed form.
 
 use duress_core::history::registers::{Action, History, Operation, PENDING};
 use duress_core::seed::Seed;
 
-/// What a generated history is like.
+/// The parameters of a generated register history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// How many operations.
+    /// The number of operations.
     pub operations: u32,
-    /// How many clients; each has one operation in progress at most, indeterminate ones apart.
+    /// The number of clients. Each has at most one pending operation, not counting indeterminate ones.
     pub clients: u32,
-    /// How many registers; clients choose among them at random.
+    /// The number of registers, which clients choose at random.
     pub keys: u32,
-    /// How many different values are written, 0 among them; `None`: each is written once.
+    /// The number of distinct values, including 0, or `None` for unique values.
     pub values: Option<u32>,
     /// The share of cas among the operations; what is left is half reads, half writes.
     pub cas: f64,
-    /// The share of operations of which nobody learns whether they took effect. Half of them do.
+    /// The share of indeterminate operations. Half of them take effect.
     pub indeterminate: f64,
     /// The share of operations that fail before they take effect. They aren't in the history.
     pub failed: f64,
-    /// What is wrong with it.
+    /// The anomaly to plant.
     pub anomaly: Option<Anomaly>,
 }
 
@@ -41,37 +40,36 @@ impl Default for Options {
     }
 }
 
-/// What can be wrong with a history.
+/// An anomaly of registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anomaly {
     /// One read returned a value that had been overwritten before.
     StaleRead,
     /// One confirmed write never took effect.
     LostWrite,
-    /// One read returned a value that nobody wrote.
+    /// One read returned a value that was never written.
     Phantom,
 }
 
-/// What a generated history must be judged to be.
+/// The expected verdict of a generated history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Label {
-    /// It has an order: the one in which it was made.
+    /// Linearizable by construction.
     Valid,
-    /// It has none.
+    /// Provably not linearizable.
     Invalid,
-    /// An anomaly was planted where it can't be told from a rare but allowed order, as when other
-    /// writes may have set the same value.
+    /// An anomaly was planted, but a legal order may still exist, for example if another write has the same value.
     Perhaps,
 }
 
-/// A history and what it must be judged to be.
+/// A register history and its expected verdict.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Generated {
     /// The history.
     pub history: History,
-    /// What it is.
+    /// The expected verdict.
     pub label: Label,
-    /// The operation that the anomaly was planted at; `None` if there was no fit place.
+    /// The index of the operation with the anomaly, or `None` if no operation was suitable.
     pub planted: Option<usize>,
 }
 
@@ -79,7 +77,7 @@ pub struct Generated {
 #[derive(Clone, Copy)]
 enum Client {
     Idle,
-    /// With this operation; whether it has taken effect.
+    /// The pending operation, and whether it has taken effect.
     Busy(usize, bool),
 }
 
@@ -112,7 +110,7 @@ struct Making<'o> {
     operations: Vec<Operation>,
     /// Each register's value, and which operation set it.
     held: Vec<(u32, Option<usize>)>,
-    /// For each operation: the one that had set what it overwrote or saw.
+    /// For each operation, the writer of the value that it read or overwrote.
     fate: Vec<Option<usize>>,
     /// The write that is lost.
     lost: Option<usize>,
@@ -209,7 +207,7 @@ impl Making<'_> {
                 self.planted = Some(op);
             }
             Action::Write(value) => self.held[key] = (*value, Some(op)),
-            // It asks for what is there: one that doesn't match would tell nothing.
+            // Always expect the current value, because a failed cas adds no constraint.
             Action::Cas { from, to } => {
                 *from = held;
                 self.held[key] = (*to, Some(op));
@@ -233,7 +231,7 @@ impl Making<'_> {
                 (self.planted, self.certain) = (Some(op), true);
             }
             Some(Anomaly::StaleRead) if self.planted.is_none() && op >= self.options.operations as usize / 2 => {
-                // What was there before the value that was seen, if it was surely gone.
+                // Return the previous value, if it had definitely been overwritten.
                 let Some(setter) = setter.filter(|setter| self.precedes(Some(*setter), op)) else { return };
                 let before = self.fate[setter];
                 let old = before.map_or(0, |before| match self.operations[before].action {
@@ -247,7 +245,7 @@ impl Making<'_> {
                 (self.planted, self.certain) = (Some(op), unique);
             }
             Some(Anomaly::LostWrite) => {
-                // Someone saw what was there before, surely after it should have been overwritten.
+                // The loss is proven when a later read returns the value that the write should have replaced.
                 let Some(lost) = self.lost else { return };
                 self.certain |= unique
                     && self.operations[lost].key == self.operations[op].key

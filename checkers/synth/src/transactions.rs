@@ -12,7 +12,7 @@ use crate::{Labelled, Named, Request};
 /// The models, by name.
 pub(crate) const MODELS: [(&str, Kind); 2] = [("list-append", Kind::ListAppend), ("rw-register", Kind::Register)];
 
-/// What can be wrong with them.
+/// The anomalies of a transaction model.
 pub(crate) fn anomalies(model: &str) -> Option<Vec<Named>> {
     let (_, kind) = MODELS.into_iter().find(|(name, _)| *name == model)?;
     Some(generate::anomalies(kind).map(|planted| (planted.name, planted.about)).collect())

@@ -15,7 +15,7 @@ use duress_workload_api::{Chosen, Generator, Size};
 
 use crate::{Engine, Failure};
 
-/// Whether a scenario can be simulated; somebody else's programs can't.
+/// Refuses a scenario that cannot be simulated, such as one with external programs.
 pub fn can_be_simulated(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
     if engine.target_of(scenario)?.machines().is_some() {
         require_plugins(engine, scenario)?;
@@ -61,7 +61,7 @@ pub fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -
     Ok(())
 }
 
-/// How a client goes about its calls.
+/// The clients' timeouts and retry policy.
 pub(crate) fn policy(scenario: &Scenario) -> Policy {
     Policy {
         timeout: scenario.target.attempt_timeout().max(Duration::from_secs(2)),
@@ -73,9 +73,9 @@ pub(crate) fn policy(scenario: &Scenario) -> Policy {
     }
 }
 
-/// The workload with what it is judged by.
+/// The scenario's workload with its options.
 pub(crate) fn workload(engine: &Engine, scenario: &Scenario) -> Chosen {
-    // Scenarios are read with the plugs of this binary, and no others.
+    // The scenario was parsed with this engine's plugins.
     let workload = engine.workload(scenario.workload.kind()).expect("a workload of this binary");
     Chosen { workload, options: scenario.workload.options.clone() }
 }
@@ -90,11 +90,11 @@ pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box
     workload(engine, scenario).generator(&size, seed)
 }
 
-/// The workloads whose operations can be asked for by hand.
+/// The workloads whose operations can be invoked manually.
 const BY_HAND: [&str; 2] = ["register", "lock"];
 
-/// What a kept cluster may be asked for, with the names of the operations: its workload, and beside it registers and
-/// locks. Operations are given to judges by their names, so no name is in two parts: a set's `read` is no register's.
+/// The workloads of a long-running cluster, each with its function names: the scenario's own, plus registers and locks.
+/// Operations are routed to checkers by function name, so a workload whose names would clash is omitted.
 fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>)> {
     let functions = |one: &Chosen| {
         let mut functions = one.workload.functions(&one.options);
@@ -108,7 +108,7 @@ fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>
     {
         let names = functions(&usual);
         if usual.workload.name() == own.workload.name() {
-            // What its mix leaves out can be asked for all the same.
+            // Functions outside the workload's mix can still be invoked manually.
             taken.extend(names);
         } else if !names.iter().any(|name| taken.contains(name)) {
             others.push((usual, names));
@@ -117,7 +117,7 @@ fn parts(engine: &Engine, scenario: &Scenario) -> Vec<(Chosen, Vec<&'static str>
     std::iter::once((own, taken)).chain(others).collect()
 }
 
-/// Whether a kept cluster can be asked for this by hand; if it doesn't serve it, or the answer could not be judged, why not.
+/// Refuses a manual operation that the target does not serve, or whose result could not be checked.
 pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
     let (function, facts) = (op.f.name(), scenario.target.facts());
     if !facts.open && !facts.serves(function) {
@@ -139,8 +139,7 @@ pub fn can_be_asked(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(),
     ))
 }
 
-/// What is judged of a cluster that was asked for this and that by hand: each of its [`parts`] that was asked for, by its
-/// own judges.
+/// The checkers of a long-running cluster: those of each of its [`parts`] that has operations in the history.
 fn by_hand(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn Judge>> {
     let mut judges: Vec<Box<dyn Judge>> = Vec::new();
     for (one, functions) in parts(engine, scenario) {
@@ -154,18 +153,17 @@ fn by_hand(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Vec<Box<dyn J
     judges
 }
 
-/// What a run of this scenario is judged by; `hand` is the run of a cluster that was kept.
+/// The checkers of a scenario. Pass `manual_run` for the run of a long-running cluster.
 pub fn checkers(engine: &Engine, scenario: &Scenario, hand: Option<&Run<'_>>) -> Vec<Box<dyn Judge>> {
     let own = match &scenario.checkers {
         None => match hand {
             Some(run) => by_hand(engine, scenario, run),
             None => workload(engine, scenario).judges_of(scenario.target.facts()),
         },
-        // Scenarios are read with the judges of this binary, and no others.
-        Some(chosen) => chosen
-            .iter()
-            .map(|one| engine.checker(one.name(), &one.options).expect("a judge of this program"))
-            .collect(),
+        // The scenario was parsed with this engine's plugins.
+        Some(chosen) => {
+            chosen.iter().map(|one| engine.checker(one.name(), &one.options).expect("a registered checker")).collect()
+        }
     };
     let mut checkers = duress_catalog::of_a_run(own, scenario.target.leads(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;

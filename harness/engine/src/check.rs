@@ -1,4 +1,4 @@
-//! From a run directory to a verdict: the same way for `duress run` and `duress check`.
+//! Checks a run directory. `duress run` and `duress check` share this code.
 
 #[cfg(feature = "check")]
 mod recheck;
@@ -13,20 +13,20 @@ use duress_scenario::Scenario;
 pub use self::recheck::{CheckedRun, check_run, find_run};
 use crate::{Engine, Failure, RunDir, assemble, node_logs};
 
-/// A judged run.
+/// A run's history and results.
 pub struct Judged {
     /// The verdict and the report of each checker.
     pub results: Results,
     /// Labelled measurements of a real run, such as its deployment time.
     pub facts: Vec<(String, String)>,
-    /// What was judged.
+    /// The history that was checked.
     pub stored: Stored,
-    /// Somebody ended the run before its time.
+    /// Whether the run was interrupted.
     pub interrupted: bool,
 }
 
 impl Judged {
-    /// The run, as judges have it. That it makes sense was seen when it was judged.
+    /// The history in the form that checkers take. `None` if it is malformed.
     pub fn run(&self) -> Option<Run<'_>> {
         Run::new(&self.stored.events, self.stored.truncated).ok()
     }
@@ -94,7 +94,7 @@ pub fn stored(directory: &RunDir) -> Option<Results> {
     serde_json::from_slice(&std::fs::read(file).ok()?).ok()
 }
 
-/// What is known of the run besides its history; nothing, if the run was killed.
+/// The measurements of a real run. Empty if the run was killed.
 #[cfg(feature = "run")]
 fn facts(directory: &RunDir) -> Vec<(String, String)> {
     let Ok(text) = std::fs::read_to_string(directory.ended()) else { return Vec::new() };

@@ -6,16 +6,16 @@ use thiserror::Error;
 
 use crate::exit::{UNKNOWN, USAGE};
 
-/// Why a command could not do its work.
+/// An error that prevented an operation from producing a verdict.
 #[derive(Debug, Error)]
 pub enum Failure {
     /// The harness or the infrastructure failed: exit code 254.
     #[error("{0}")]
     Infrastructure(String),
-    /// The user asked for something that can't be: exit code 255.
+    /// The arguments or the configuration are invalid: exit code 255.
     #[error("{0}")]
     Usage(String),
-    /// Somebody ended it before there was a verdict: exit code 2, as nothing is known.
+    /// The operation was interrupted before a verdict: exit code 2.
     #[error("{0}")]
     Interrupted(String),
 }
@@ -35,7 +35,7 @@ impl Failure {
         }
     }
 
-    /// Which kind it is, for programs.
+    /// The error's kind in JSON output.
     pub fn kind(&self) -> &'static str {
         match self {
             Failure::Infrastructure(_) => "infrastructure",
@@ -44,7 +44,7 @@ impl Failure {
         }
     }
 
-    /// An infrastructure failure in words: what was tried, and what the system said.
+    /// An infrastructure failure, from the failed action and its cause.
     pub fn infrastructure(tried: &str, error: impl std::fmt::Display) -> Failure {
         Failure::Infrastructure(format!("{tried}: {error}"))
     }

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use duress_checker_api::Verdict;
 
-/// The exit code of a command line that asks for what can't be.
+/// The exit code of a usage error.
 pub const USAGE: u8 = 255;
 
-/// The exit code where nothing is known.
+/// The exit code of an unknown verdict.
 pub const UNKNOWN: u8 = 2;
 
 /// The exit code of a verdict.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::Failure;
 
-/// No scenario file is longer; anything longer is something else.
+/// The maximum size of an input file, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 
 /// Reads a scenario, script or repro file of at most 1 MiB.

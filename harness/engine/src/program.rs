@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::{LazyLock, OnceLock};
 
-/// The name by which it was started; `duress` if there was none.
+/// The file name in `argv[0]`, or `duress` if there is none.
 pub fn name() -> &'static str {
     static NAME: LazyLock<String> = LazyLock::new(|| {
         let started = std::env::args_os().next();

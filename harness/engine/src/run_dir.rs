@@ -1,4 +1,4 @@
-//! Where a run is kept: `<out>/<scenario>/<time>/`, with a `latest` link beside it.
+//! The layout of a stored run: `<out>/<scenario>/<time>/`, with a `latest` link next to it.
 
 use std::io;
 #[cfg(unix)]
@@ -20,7 +20,7 @@ const LATEST: &str = "latest";
 pub struct RunDir(PathBuf);
 
 impl RunDir {
-    /// Makes a new one, named after the present time in UTC.
+    /// Creates a run directory, named after the current time in UTC.
     pub fn create(engine: &Engine, out: &Path, scenario: &str) -> Result<RunDir, Failure> {
         let directory = RunDir::create_unlinked(engine, out, scenario)?;
         directory.make_latest(engine);
@@ -72,9 +72,9 @@ impl RunDir {
         Err(io::Error::other(format!("{} holds a thousand runs of this second", parent.display())))
     }
 
-    /// Takes back one of which nothing can be known.
+    /// Deletes a run that produced no result, and restores `latest`.
     pub fn withdraw(&self) {
-        // Whoever can't remove it has at least been told.
+        // Best effort: the caller is already reporting an error.
         let _ = std::fs::remove_dir_all(&self.0);
         let Some(parent) = self.0.parent() else { return };
         if std::fs::read_link(parent.join(LATEST)).is_ok_and(|latest| Some(latest.as_os_str()) == self.0.file_name()) {
@@ -85,7 +85,7 @@ impl RunDir {
         }
     }
 
-    /// One that is there already.
+    /// Opens an existing run directory.
     pub fn open(path: &Path) -> io::Result<RunDir> {
         let path = path.canonicalize()?;
         if !path.is_dir() {
@@ -104,22 +104,22 @@ impl RunDir {
         self.0.join("scenario.yaml")
     }
 
-    /// The script that is played, if one is.
+    /// The conformance script, if the run has one.
     pub fn script(&self) -> PathBuf {
         self.0.join("run.script")
     }
 
-    /// What happened.
+    /// The history.
     pub fn history(&self) -> PathBuf {
         self.0.join("history.jsonl")
     }
 
-    /// What was done by hand, if that was a kept cluster.
+    /// The log of manual actions on a long-running cluster.
     pub fn by_hand(&self) -> PathBuf {
         self.0.join("by-hand.jsonl")
     }
 
-    /// How the run ended, apart from its history.
+    /// The summary of a real run's execution.
     pub fn ended(&self) -> PathBuf {
         self.0.join("run.json")
     }
@@ -129,12 +129,12 @@ impl RunDir {
         self.0.join("results.json")
     }
 
-    /// The page with everything that is known of it.
+    /// The HTML report.
     pub fn report(&self) -> PathBuf {
         self.0.join("report.html")
     }
 
-    /// Whether it was carried out by the simulator, where nothing keeps a log.
+    /// Whether the run was simulated. Simulated runs have no harness log.
     pub fn is_simulated(&self) -> bool {
         !self.log().exists() && !self.ended().exists()
     }
@@ -142,12 +142,12 @@ impl RunDir {
     /// The name of the file with every frame, if they were captured.
     pub const CAPTURE: &str = "capture.pcapng";
 
-    /// That file.
+    /// The packet capture.
     pub fn capture(&self) -> PathBuf {
         self.0.join(RunDir::CAPTURE)
     }
 
-    /// What the harness had to say.
+    /// The harness's log.
     pub fn log(&self) -> PathBuf {
         self.0.join("duress.log")
     }

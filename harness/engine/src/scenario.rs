@@ -71,13 +71,13 @@ fn usage(error: duress_scenario::Error) -> Failure {
     Failure::Usage(error.to_string())
 }
 
-/// A seed that nobody chose. Small enough to be read out and typed.
+/// A random seed that is short enough to type.
 pub fn fresh_seed() -> u64 {
     let state = std::collections::hash_map::RandomState::new();
     state.build_hasher().finish() % 1_000_000_000
 }
 
-/// A scenario in a line, after a word of warning if a bug is planted in its target.
+/// A one-line summary of a scenario, preceded by a notice if its target has a planted bug.
 pub fn describe(scenario: &Scenario) -> String {
     let faults = match &scenario.faults {
         Faults::None => "no faults".to_string(),
@@ -93,7 +93,7 @@ pub fn describe(scenario: &Scenario) -> String {
     describe_with(scenario, &faults)
 }
 
-/// The same of a scenario whose faults are told in these words.
+/// Like [`describe`], with the given description of the faults.
 pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
     let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));
     format!(

@@ -1,6 +1,6 @@
-//! Scripts: a scenario, the very operations that its clients carry out, and what must come of each.
+//! Conformance scripts: a scenario, its exact operations, and their expected outcomes.
 //!
-//! A script file is a scenario, a line `---`, and a line for each operation:
+//! A script file is a scenario, a line `---`, and one line per operation:
 //!
 //! ```text
 //! 500ms  c1.n1  write x 1  -> ok
@@ -9,14 +9,16 @@
 //! finally linearizable
 //! ```
 //!
-//! *When*: a time since the main phase began, or `then`: once all lines above have ended. *Who*:
-//! `c1.n2` is the process on client host c1 that asks n2 first. *What*: `read`, `write`, `cas KEY
-//! FROM TO`, `add`, `elements`, `acquire LOCK LEASE`, `renew LOCK LEASE`, `release LOCK`, `access
-//! LOCK WORK`, the last three with the token that the process was last granted. *Expected*: `ok`,
-//! `ok VALUE`, `fail`, `info`, the last two with a reason perhaps, and each with `by NODE`
-//! perhaps; any of several. `until` repeats the operation until it ends as expected: that is how
-//! a script waits. `finally` names the checkers that must find the run invalid; the others must
-//! not. There are no faults but those that the scenario names.
+//! - The start is a time since the main phase began, or `then`, which waits for all earlier lines.
+//! - `c1.n2` is the process on client host c1 that contacts n2 first.
+//! - The operations are `read`, `write`, `cas KEY FROM TO`, `add`, `elements`, `acquire LOCK LEASE`, `renew LOCK
+//!   LEASE`, `release LOCK` and `access LOCK WORK`. The last three use the process's latest token.
+//! - An outcome is `ok [VALUE]`, `fail [ERROR]` or `info [ERROR]`, optionally with `by NODE`. `|` separates
+//!   alternatives.
+//! - `until` repeats the operation until the outcome matches.
+//! - `finally` lists exactly the checkers that must find the run invalid.
+//!
+//! Only the faults that the scenario lists are injected.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,12 +34,11 @@ use smol_str::{SmolStr, ToSmolStr};
 
 use crate::{Engine, Failure, files};
 
-/// No script is longer.
+/// The maximum number of operations.
 const MAX_LINES: usize = 1000;
-/// Processes are looked for among so many slots.
+/// The number of slots that are searched for a matching process.
 const MAX_SLOTS: usize = 1000;
-/// The pause between two tries of a line with `until`, and between two looks at whether a line's
-/// turn has come.
+/// The interval for retrying an `until` line, and for polling a `then` line.
 const AGAIN: Duration = Duration::from_millis(20);
 
 /// A script.
@@ -54,22 +55,22 @@ pub struct Script {
 /// One operation.
 #[derive(Clone, Debug)]
 pub struct Line {
-    /// As it was written.
+    /// The source text.
     pub text: String,
-    /// When it begins; `None`: once all lines above have ended.
+    /// The start time, or `None` to wait for all earlier lines.
     at: Option<Duration>,
-    /// The process's client host and node, from zero.
+    /// The index of the process's client host.
     pub client: usize,
     /// The index of the node that the process contacts first.
     pub node: usize,
     slot: usize,
     what: What,
-    /// It is repeated until it ends as expected.
+    /// Whether the operation repeats until its outcome matches.
     until: bool,
     expected: Vec<Expected>,
 }
 
-/// An operation; tokens are known when it begins.
+/// An operation template. Lock tokens are filled in at invocation.
 #[derive(Clone, Debug)]
 enum What {
     Plain(Op),
@@ -78,16 +79,16 @@ enum What {
     Access { lock: SmolStr, work_ms: u64 },
 }
 
-/// A way in which an operation may end.
+/// An acceptable outcome.
 #[derive(Clone, Debug)]
 struct Expected {
     outcome: Outcome,
-    /// What it gives back, or why it does not succeed.
+    /// The expected result or error.
     result: Option<String>,
     by: Option<String>,
 }
 
-/// How an operation ended: its outcome, what it gave back or why it did not succeed, who answered.
+/// Formats a completion: its outcome, its result or error, and the responding node.
 pub fn ending(completion: &Completion) -> String {
     let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
     match result(completion) {
@@ -121,17 +122,17 @@ impl Expected {
 }
 
 impl Line {
-    /// Whether an ending is among those expected.
+    /// Whether the completion matches an expected outcome.
     pub fn expects(&self, completion: &Completion) -> bool {
         self.expected.iter().any(|expected| expected.is(completion))
     }
 
-    /// Whether this was the last time that the operation was tried.
+    /// Whether the line needs no further attempt after this completion.
     pub fn is_over(&self, completion: &Completion) -> bool {
         !self.until || self.expects(completion)
     }
 
-    /// Whether there is one way only in which it may end, so that every world must show the same.
+    /// Whether the line allows only one outcome, so that the simulator and real runs must agree.
     pub fn is_certain(&self) -> bool {
         self.expected.len() == 1
     }
@@ -142,7 +143,7 @@ pub fn read(engine: &Engine, file: &Path) -> Result<Script, Failure> {
     Script::parse(engine, &files::read(file)?, &file.display().to_string()).map_err(|e| Failure::Usage(e.to_string()))
 }
 
-/// What is wrong with a script, and in which line.
+/// A located syntax error in a script.
 #[derive(Debug)]
 pub struct ScriptError(String);
 
@@ -156,7 +157,7 @@ impl Script {
     /// Reads a script.
     ///
     /// # Errors
-    /// Says what is wrong, and where.
+    /// If the scenario or a line is malformed.
     pub fn parse(engine: &Engine, bytes: &[u8], file: &str) -> Result<Script, ScriptError> {
         let text = std::str::from_utf8(bytes).map_err(|_| ScriptError(format!("{file}: not UTF-8")))?;
         let (head, body, first) = halves(text).ok_or_else(|| {
@@ -165,7 +166,7 @@ impl Script {
         let mut scenario = Scenario::parse_bytes(head.as_bytes(), file, &[], &engine.definitions())
             .map_err(|e| ScriptError(e.to_string()))?;
         scenario.seed.get_or_insert(1);
-        // What is expected can't allow for the faults that a run draws when it is told of none.
+        // The expectations could not allow for the default random faults.
         if duress_yaml::from_str::<serde_yaml::Value>(&head).is_ok_and(|head| head.get("faults").is_none()) {
             scenario.faults = Faults::None;
         }
@@ -193,8 +194,7 @@ impl Script {
         Ok(script)
     }
 
-    /// There are as many slots as the processes of the script need; the workload says what the
-    /// run is judged by.
+    /// Sets the concurrency to the number of slots that the script uses. The workload only selects the checkers.
     fn seat(&mut self) {
         let slots = self.lines.iter().map(|line| line.slot + 1).max().unwrap_or(1);
         let slots = u16::try_from(slots).unwrap_or(u16::MAX);
@@ -243,12 +243,12 @@ impl Script {
         })
     }
 
-    /// Slots take client hosts and nodes in turn.
+    /// Slots are assigned to client hosts and nodes round-robin.
     fn slot(&self, client: usize, node: usize) -> Option<usize> {
         (0..MAX_SLOTS).find(|slot| slot % self.clients() == client && slot % self.nodes() == node)
     }
 
-    /// What carries the script out.
+    /// The generator that executes the script.
     pub fn generator(&self) -> Box<dyn Generator> {
         Box::new(Scripted {
             lines: self.lines.clone(),
@@ -328,7 +328,7 @@ fn expected(text: &str) -> Result<Expected, String> {
 struct Scripted {
     lines: Vec<Line>,
     ended: Vec<bool>,
-    /// No line is tried again before.
+    /// The earliest time of the next retry.
     not_before: Duration,
     /// The token that a slot was last granted for a lock.
     tokens: BTreeMap<(usize, SmolStr), u64>,

@@ -1,4 +1,4 @@
-//! The signals by which a user ends a program: Ctrl-C, a polite kill, and the end of the terminal.
+//! Handles the signals that end the program: SIGINT, SIGTERM and SIGHUP.
 
 use std::io;
 
@@ -6,11 +6,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Failure;
 
-/// SIGINT, SIGTERM and SIGHUP. None is missed from when this is made.
+/// A stream of termination signals. None is missed after construction.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// Nothing where whoever started the program wants it to outlive the terminal (nohup(1)).
+    /// `None` if SIGHUP was ignored at start-up, as under nohup(1).
     hangup: Option<Signal>,
 }
 
@@ -24,7 +24,7 @@ impl Signals {
         })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) {
         let hangup = async {
             match &mut self.hangup {
@@ -48,7 +48,7 @@ fn hangup_is_ignored() -> bool {
     ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
 }
 
-/// Calls `heard` for every signal from now on, on a thread of its own, with how many there have been.
+/// Spawns a thread that calls `on_signal` for each signal, with the number received so far.
 pub fn watch(mut heard: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
     let failure = |e| Failure::infrastructure("can't handle signals", e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;

@@ -1,4 +1,4 @@
-//! Targets in the simulated world: what carries out a [`Case`], whatever it is of.
+//! Runs a [`Case`] of any registered target in the simulator.
 
 pub mod trace;
 
@@ -24,8 +24,7 @@ use crate::{Engine, Failure, RunDir, assemble};
 /// The name of the simulator in `--world`.
 pub const SIM: &str = "sim";
 
-/// Runs cases of any target whose nodes are machines: one world, and the machines of each target that
-/// was asked for. They are kept, and their memory with them.
+/// A simulator, and the nodes of each target that it has run. Their allocations are reused between runs.
 struct Simulations {
     engine: Engine,
     world: World,
@@ -50,8 +49,7 @@ impl Simulations {
         let clients =
             Clients { policy: assemble::policy(&case.scenario), sticky: facts.sticky, has_log: facts.has_log };
         let machines = self.machines.entry(target.kind()).or_insert_with(|| {
-            // Whoever read the scenario knows no other targets, and made sure that this one can be
-            // simulated.
+            // The caller has checked that the target is registered and can be simulated.
             let kit =
                 self.engine.target(target.kind()).and_then(Kit::machines).expect("a target that can be simulated");
             kit.simulated()
@@ -74,7 +72,7 @@ fn operations<'a>(engine: &Engine, case: &'a Case) -> Selected<'a, Box<dyn Gener
     Selected::new(generator, &case.operations, case.scenario.workload.concurrency().into())
 }
 
-/// Carries out a case with other operations than its own.
+/// Simulates a case with a custom generator.
 pub fn scripted(engine: &Engine, case: &Case, generator: &mut dyn Generator) -> SimRun {
     Simulations::new(engine).carry_out(case, generator, None)
 }
@@ -132,9 +130,8 @@ impl Simulator for Simulations {
     }
 }
 
-/// Of a scenario's checkers, those that say something of the target. That a simulated fault takes
-/// effect needs no proof, and a hunted run is too short, and its faults too many, for statistics and
-/// service levels.
+/// Whether a checker applies in hunts. Simulated faults need no verification, and a hunt's runs are too short and too
+/// faulty for statistics or service levels.
 fn judges_the_target(checker: &dyn Judge) -> bool {
     let others: [&dyn Judge; 3] = [&FaultsProven, &Stats { min_ok: 0 }, &ServiceLevel::default()];
     others.iter().all(|other| other.name() != checker.name())

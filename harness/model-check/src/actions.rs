@@ -1,4 +1,4 @@
-//! What can happen next, and in which step it comes about.
+//! The initial state, the enabled actions and the transition function.
 
 use std::time::Duration;
 
@@ -43,12 +43,11 @@ impl Cluster {
         turn.state
     }
 
-    /// Everything that may happen next, within the bounds; some of it may turn out to change
-    /// nothing.
+    /// Collects the actions that are enabled within the bounds. Some may turn out to be no-ops.
     pub(crate) fn possible(&self, state: &State, actions: &mut Vec<Action>) {
         let ids = || (0..state.nodes.len() as u16).map(NodeId);
-        // While a node waits for its disk only that disk and a crash matter to it, and to the
-        // others it doesn't matter when they come: so they come first.
+        // Partial-order reduction: a node that waits for its disk can only finish the sync or crash, and both commute
+        // with the other nodes' actions.
         if !self.bounds.overlapping_syncs
             && let Some(node) = ids().find(|id| state.nodes[usize::from(id.0)].syncing)
         {
@@ -105,15 +104,14 @@ impl Cluster {
         }
     }
 
-    /// What comes of an action; nothing if it changes nothing that matters. What the nodes did
-    /// is told in `notes`.
+    /// The state after an action, or `None` for a no-op. The effects are described in `notes`.
     pub(crate) fn follow(&self, state: &State, action: &Action, notes: Option<&mut Vec<String>>) -> Option<State> {
         let mut turn = Turn { cluster: self, state: state.clone(), notes, asked: None, refused: false };
         match action {
             Action::Deliver { envelope, again } => {
                 turn.take(envelope, *again);
                 let Envelope { from, to, message } = envelope;
-                // What says nothing to its receiver may as well stay on its way for ever.
+                // Delivering an ignored message is equivalent to never delivering it.
                 turn.input(*to, Given::Message { from: *from, message }).then_some(())?;
             }
             Action::TimeOut { node, timer, pace } => {
@@ -137,7 +135,7 @@ impl Cluster {
             }
             Action::Ask { client, node } => {
                 turn.ask(*client, *node);
-                // The client asks elsewhere, or later: as if it had not asked.
+                // An immediate, definite refusal is equivalent to not having sent the request.
                 (!turn.refused).then_some(())?;
             }
             Action::Hear { id } => {
@@ -149,7 +147,7 @@ impl Cluster {
         Some(turn.state)
     }
 
-    /// What a client asks for next, by the state that it is in.
+    /// The client's current or next operation.
     pub(crate) fn operation(&self, client: u8, state: &State) -> Option<Op> {
         let index = state.clients.get(usize::from(client))?.ended;
         if let Some(asked) = state.history.op(client, index) {

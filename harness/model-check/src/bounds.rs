@@ -1,57 +1,53 @@
-//! How far the exploration goes: everything that could go on for ever has a bound here.
+//! The bounds that make the state space finite.
 
 use std::fmt;
 
 use duress_workload_api::Small;
 
-/// The bounds of an exploration. What it says of a configuration holds up to them, and no
-/// further: print them with the result.
+/// The bounds of an exploration. A result holds only within them, so print them with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// What each client asks, one thing after the other, by [`Small::names`]; of any node, at any
-    /// moment. A client whose operation remains unanswered asks nothing more. At most 255 clients with
-    /// 255 operations each; more are left out.
+    /// Each client's sequence of operations, from [`Small::names`]. An operation may go to any node at any time, and a
+    /// client stops after an unanswered one. Truncated to 255 clients of 255 operations.
     pub clients: Vec<Vec<&'static str>>,
-    /// How many timers run out, on all nodes together.
+    /// The number of timers that may fire, over all nodes.
     pub timeouts: u8,
-    /// How many times a node loses its memory, and what its disk had not yet finished, and starts
-    /// again. A node that stays down is one that is never heard of again. Shutting off by the
-    /// controller is not counted: it happens only when asked for.
+    /// The number of crashes, which lose memory and unsynced writes and then restart the node. A node that stays down
+    /// simply takes no more steps. Fencing does not count.
     pub crashes: u8,
-    /// How many messages arrive twice.
+    /// The number of messages that may be delivered twice.
     pub duplicates: u8,
-    /// How many times a client that waits asks again, any node.
+    /// The number of client retries, to any node.
     pub retries: u8,
     /// No node goes beyond this term: a round of Paxos, a view of primary-backup.
     pub terms: u64,
-    /// Whether messages from one node to another may overtake each other. If not, a message that
-    /// arrives drops those sent before it that have not arrived: any may be lost either way.
+    /// Whether messages on a link may overtake each other. If not, delivering a message drops the earlier undelivered
+    /// ones. Any message may be lost either way.
     pub reordering: bool,
-    /// How many messages can be on their way from one node to another: the oldest is lost to a
-    /// newer one. Does nothing with `reordering`, which sets no bound. At least one.
+    /// The capacity of a link, at least 1. A new message displaces the oldest. Ignored with `reordering`.
     pub in_flight: u8,
-    /// Whether a node handles other inputs while its disk works. If not, all that may happen to
-    /// it meanwhile is a crash. Without it there are far fewer states.
+    /// Whether a node handles inputs during a sync. If not, it can only crash then, which greatly reduces the state
+    /// space.
     pub overlapping_syncs: bool,
     /// Whether each node's wall clock runs an hour ahead of the one before; else all agree.
     pub skewed_clocks: bool,
-    /// Whether to begin with a cluster at work, in which all first messages have arrived: the first
-    /// node leads, where there is a leader. If not, to begin with nodes just started.
+    /// Whether to start after all initial messages were delivered, with the first node as leader, instead of with
+    /// freshly started nodes.
     pub warm: bool,
-    /// Give up beyond this many steps tried. A step takes about ten microseconds, and every
-    /// tenth to third leads to a new state, which takes about a kilobyte.
+    /// The maximum number of transitions. One takes about 10 µs, and a tenth to a third reach a new state of about 1
+    /// KB.
     pub max_steps: usize,
 }
 
 impl Bounds {
-    /// The bounds that are small enough for most machines with two or three nodes, and `operations`
-    /// operations: one client writes first, another reads, the third writes again, and so on.
+    /// Default bounds that suit most machines with two or three nodes. The `operations` repeat the pattern of one
+    /// client that writes and another that reads twice.
     pub fn new(small: &Small, operations: usize) -> Self {
         let [first, second] = small.usual;
         let mut clients: Vec<Vec<&'static str>> = Vec::new();
         for i in 0..operations {
             match i % 3 {
-                // The second reader's turn is the first one's next.
+                // The same client does the second read.
                 2 => clients[i - 1].push(second),
                 1 => clients.push(vec![second]),
                 _ => clients.push(vec![first]),

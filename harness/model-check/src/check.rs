@@ -15,25 +15,22 @@ use crate::counterexample::{Story, tell};
 use crate::model::{AGREEMENT, Checked, ONE_LEADER, is_failure};
 use crate::nodes::Nodes;
 
-/// What an exploration found.
+/// The result of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The bounds that it kept to.
+    /// The bounds that were used.
     pub bounds: Bounds,
     /// How many different states were reached.
     pub unique_states: usize,
-    /// The number of steps of the longest path that was followed (a state is reached by a
-    /// shortest one).
+    /// The depth of the breadth-first search, in steps.
     pub max_depth: usize,
-    /// How many steps were tried: the states reached, and those reached again.
+    /// The number of transitions, including those to known states.
     pub steps: usize,
-    /// What ended the exploration before every state within the bounds was reached.
+    /// The reason why the exploration was incomplete, if it was.
     pub stopped: Option<Stopped>,
-    /// What should happen some time and never did: a complete exploration that lacks it proves
-    /// little.
+    /// Reachability properties that never held. If there are any, a clean result may be vacuous.
     pub never_seen: Vec<&'static str>,
-    /// A property that doesn't hold, and how it comes to be broken. The shortest such story if
-    /// one thread looked for it.
+    /// A path to a violation. With one thread, it is a shortest path.
     pub counterexample: Option<Story>,
 }
 
@@ -44,7 +41,7 @@ impl Outcome {
     }
 }
 
-/// Why an exploration ended before its time.
+/// The reason for an early end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stopped {
     /// It found a counterexample.
@@ -57,7 +54,7 @@ pub enum Stopped {
     Time,
 }
 
-/// How much an exploration may cost.
+/// The resource limits of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
     /// How many threads explore. More make it faster, but a counterexample may then not be the
@@ -70,16 +67,16 @@ pub struct Search {
 }
 
 impl Search {
-    /// On so many threads, without further bounds.
+    /// An unlimited search on `threads` threads.
     pub fn on(threads: usize) -> Self {
         Search { threads, max_states: usize::MAX, time: Duration::MAX }
     }
 }
 
-/// How far an exploration has come.
+/// The progress of an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Since its beginning.
+    /// The time since the start.
     pub elapsed: Duration,
     /// Different states so far.
     pub unique_states: usize,
@@ -103,16 +100,14 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// How often an exploration is looked at: first, and at most.
+/// The initial and maximum interval for polling the search.
 const LOOK: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
 
-/// Explores every state that a cluster of these machines can reach within the bounds, or as
-/// many as it takes to find that clients are told what they must not be, or that two nodes lead in
-/// one term. Nodes whose applied logs differ don't end the exploration, as clients may still
-/// see it; they are the counterexample if they don't.
+/// Explores every reachable state within the bounds, stopping early at an invalid history or at two leaders in one
+/// term. Diverging logs do not stop the search, because a violation that clients can see is the better counterexample;
+/// they are reported if there is none.
 ///
-/// Takes microseconds for each step, and memory for each state; [`Bounds::max_steps`] bounds both,
-/// and so does `search`. `watch` is told several times a second how far it has come.
+/// [`Bounds::max_steps`] and `search` limit time and memory. `watch` is called several times per second.
 pub fn check(
     machines: Box<dyn Nodes>,
     small: Small,
@@ -150,10 +145,10 @@ pub fn check(
         pause = (pause * 2).min(LOOK.1);
     }
     for explorer in explorers {
-        // A machine that panics is a fault of ours: let it be seen where it was made.
+        // Propagate a machine's panic.
         explorer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     }
-    // Paths to what was found are made by following them again.
+    // stateright reconstructs a path by replaying it, so actions must be enabled again.
     checker.model().go_on();
     let mut discoveries = checker.discoveries();
     if [promise, ONE_LEADER].iter().any(|name| discoveries.contains_key(name)) {
@@ -189,7 +184,7 @@ fn steps_of(depth: usize) -> usize {
 }
 
 /// Serves stateright's explorer of a configuration's states at an address, until the process
-/// ends. Port 0 is any that is free; `serving` is told the address before it serves there.
+/// ends. Port 0 selects a free port. `serving` receives the bound address first.
 ///
 /// # Errors
 /// If nothing can be served at the address.

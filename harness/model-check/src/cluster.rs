@@ -10,22 +10,22 @@ use crate::history::Judged;
 use crate::nodes::Nodes;
 use crate::state::Envelope;
 
-/// One step. Whatever is lost is simply not delivered, whoever is paused or down takes no step.
+/// One transition. Loss and pauses need no action: the message is never delivered, or the node takes no step.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Action {
-    /// A message arrives; `again` if a copy remains on its way.
+    /// A message is delivered. With `again`, a copy stays in flight.
     Deliver { envelope: Envelope, again: bool },
-    /// A timer, by its place among those that are set, runs out.
+    /// The node's pending timer with this index fires.
     TimeOut { node: NodeId, timer: usize, pace: Pace },
-    /// Everything asked for is on disk.
+    /// The node's pending sync completes.
     Synced { node: NodeId },
-    /// A node dies, and starts with what reached its disk: `kept` of the writes not yet durable.
+    /// A node crashes and restarts. The first `kept` unsynced writes survive.
     Crash { node: NodeId, kept: usize },
-    /// The controller shuts `node` off for `by`, says so, and starts it again.
+    /// The controller fences `node` at the request of `by`, confirms it, and restarts the node.
     Fence { by: NodeId, node: NodeId, kept: usize },
-    /// A client asks a node for the next thing on its list, or for the same again.
+    /// A client sends its next operation to a node, or retries the current one.
     Ask { client: u8, node: NodeId },
-    /// A client hears an answer.
+    /// A client receives a response.
     Hear { id: RequestId },
 }
 

@@ -1,4 +1,4 @@
-//! A counterexample in words.
+//! Renders a counterexample as text.
 
 use std::fmt;
 
@@ -9,45 +9,45 @@ use crate::describe::is_told;
 use crate::model::{AGREEMENT, ONE_LEADER, disagreement};
 use crate::state::State;
 
-/// What happened, step by step, until a property was broken.
+/// The steps that lead to a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Story {
-    /// The property that was broken.
+    /// The violated property.
     pub broken: &'static str,
-    /// Where it begins: who leads.
+    /// A description of the initial state.
     pub start: String,
-    /// What happened, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// Why the property is broken at the end.
+    /// The reason why the final state violates the property.
     pub end: String,
 }
 
 /// One step of a [`Story`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Where it happened.
+    /// The location of the step.
     pub place: Place,
-    /// What happened.
+    /// A description of the action.
     pub what: String,
-    /// What nodes did or became because of it.
+    /// Descriptions of its effects.
     pub then: Vec<String>,
 }
 
-/// Where a [`Step`] happens.
+/// The location of a [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     /// A message arrives.
     Link {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// At whom.
+        /// The receiver.
         to: NodeId,
-        /// What it says.
+        /// The formatted message.
         message: String,
     },
-    /// Something happens to a node.
+    /// An event within one node.
     Node(NodeId),
-    /// A client hears something.
+    /// A client receives a response.
     Client,
 }
 
@@ -73,7 +73,7 @@ impl fmt::Display for Story {
     }
 }
 
-/// Tells the story of a path through the states.
+/// Replays a path and describes each step.
 pub(crate) fn tell(cluster: &Cluster, broken: &'static str, actions: &[Action]) -> Story {
     let mut state = cluster.start();
     let start = start(cluster, &state);

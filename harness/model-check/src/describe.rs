@@ -1,4 +1,4 @@
-//! Actions and answers in words.
+//! Describes actions and responses as text.
 
 use duress_core::history::{Op, Value};
 use duress_target_api::client::Disposition;
@@ -7,7 +7,7 @@ use duress_target_api::{NodeId, Pace, Reply};
 use crate::cluster::{Action, Cluster};
 use crate::state::{Envelope, State};
 
-/// What a client is told. [`is_told`] knows it again.
+/// Describes a response to a client. [`is_told`] recognizes the text.
 pub(crate) fn told(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
     let answer = match (&reply.disposition, &reply.result) {
         (Disposition::Ok, Value::Nil) if reads => "it is unset".into(),
@@ -19,17 +19,17 @@ pub(crate) fn told(client: u8, node: NodeId, reads: bool, reply: &Reply) -> Stri
     format!("{node} tells client {}: {answer}", client + 1)
 }
 
-/// Whether some words are [`told`]'s.
+/// Whether the text came from [`told`].
 pub(crate) fn is_told(words: &str) -> bool {
     words.contains(" tells client ")
 }
 
-/// A value as people write it.
+/// Formats a value without quotes.
 fn plain(value: &Value) -> String {
     value.as_text().map_or_else(|| value.to_string(), ToString::to_string)
 }
 
-/// An operation on the one thing that there is.
+/// Describes an operation. The key is omitted, because there is only one.
 fn asked(op: &Op) -> String {
     match (op.name(), &op.value) {
         (name, Value::Nil | Value::Map(_)) => name.into(),
@@ -39,7 +39,7 @@ fn asked(op: &Op) -> String {
 }
 
 impl Cluster {
-    /// An action in words; with the state before it, in more.
+    /// Describes an action, in more detail if the preceding state is given.
     pub(crate) fn words(&self, action: &Action, before: Option<&State>) -> String {
         let kept = |kept: usize| match kept {
             0 => String::new(),

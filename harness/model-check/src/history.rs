@@ -1,4 +1,4 @@
-//! What clients asked and were told, and whether that is as it should be.
+//! The clients' history as part of the model's state, and its cached check.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -11,19 +11,19 @@ use duress_workload_api::Small;
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum End {
-    /// It took effect and gave this back.
+    /// Succeeded with this result.
     Done(Value),
-    /// It had no effect, because this was found.
+    /// Failed, and revealed this current value.
     Found(Value),
-    /// It certainly had no effect and never will.
+    /// Definitely failed.
     Refused,
 }
 
 /// One operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Call {
-    /// How many operations of each client had ended when it was invoked. This is all of the order in
-    /// time that matters, so that histories which differ in nothing else are equal.
+    /// For each client, the number of operations that had completed at the invocation. This captures exactly the
+    /// real-time order, so that equivalent histories compare equal.
     after: Vec<u8>,
     op: Op,
     end: Option<End>,
@@ -33,7 +33,7 @@ struct Call {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct History {
     clients: Vec<Vec<Call>>,
-    /// Whether it was as it should be each time that an operation ended.
+    /// Whether the history was valid after every completion.
     pub good: bool,
 }
 
@@ -42,7 +42,7 @@ impl History {
         History { clients: vec![Vec::new(); clients], good: true }
     }
 
-    /// A client asks for something; it must have had an answer to all before.
+    /// Records an invocation. The client must have no pending operation.
     pub(crate) fn invoke(&mut self, client: u8, op: Op) {
         let ended = |calls: &Vec<Call>| calls.iter().filter(|call| call.end.is_some()).count() as u8;
         let after = self.clients.iter().map(ended).collect();
@@ -57,12 +57,12 @@ impl History {
         self.good = self.good && judged.good(self);
     }
 
-    /// What a client asked for with an operation.
+    /// A client's operation by index.
     pub(crate) fn op(&self, client: u8, index: u8) -> Option<&Op> {
         self.clients.get(usize::from(client))?.get(usize::from(index)).map(|call| &call.op)
     }
 
-    /// What a client was last given.
+    /// The client's latest non-nil result.
     pub(crate) fn last(&self, client: u8) -> Value {
         let given = |call: &Call| match &call.end {
             Some(End::Done(value)) if !value.is_nil() => Some(value.clone()),
@@ -71,7 +71,7 @@ impl History {
         self.clients[usize::from(client)].iter().rev().find_map(given).unwrap_or_default()
     }
 
-    /// The same as judges read it, with an hour between any two events.
+    /// Converts the history to operations for a checker, with an hour between events.
     fn operations(&self) -> Vec<Operation> {
         const HOUR: i64 = 3_600_000_000_000;
         let mut calls: Vec<(usize, &Call)> = self
@@ -80,7 +80,7 @@ impl History {
             .enumerate()
             .flat_map(|(client, calls)| calls.iter().map(move |call| (client, call)))
             .collect();
-        // Of two invocations the later one saw as many ends or more.
+        // A later invocation has seen at least as many completions.
         calls.sort_by_key(|(_, call)| call.after.iter().map(|ended| usize::from(*ended)).sum::<usize>());
         let mut events = 0;
         let mut moment = || {
@@ -88,7 +88,7 @@ impl History {
             Moment { index: events, time_ns: Some(events as i64 * HOUR), line: events as usize }
         };
         let mut operations: Vec<Operation> = Vec::new();
-        // Of each client, the places of its operations among all, and how many have ended.
+        // For each client, the indexes of its operations and the number completed.
         let mut places: Vec<(Vec<usize>, usize)> = vec![(Vec::new(), 0); self.clients.len()];
         let end = |operations: &mut Vec<Operation>, (places, ended): &mut (Vec<usize>, usize), moment: Moment| {
             operations[places[*ended]].completed = Some(moment);
@@ -103,10 +103,10 @@ impl History {
             places[client].0.push(operations.len());
             let mut op = call.op.clone();
             let (result, outcome) = match &call.end {
-                // What gives nothing back has its argument here, as in every history.
+                // By convention, an operation without a result repeats its argument.
                 Some(End::Done(Value::Nil)) if !op.f.reads() => (Some(op.value.clone()), Outcome::Ok),
                 Some(End::Done(value)) => (Some(value.clone()), Outcome::Ok),
-                // Who is told what was there has read it.
+                // A failure that reveals the value counts as a read.
                 Some(End::Found(value)) => {
                     op = Op { f: Function::Read, value: Value::Nil, ..op };
                     (Some(value.clone()), Outcome::Ok)
@@ -138,7 +138,7 @@ impl History {
     }
 }
 
-/// A workload's judge, with what it has said before: many states have the same history.
+/// A workload's checker with memoized verdicts, because many states share a history.
 pub(crate) struct Judged {
     pub small: Small,
     known: Mutex<HashMap<Vec<Vec<Call>>, bool>>,
@@ -190,7 +190,7 @@ mod tests {
         Judged::new(named(workload).and_then(|workload| workload.small()).unwrap())
     }
 
-    /// Two clients: the first writes, the second reads what it is given, before or after the end.
+    /// Checks a write and a read that returns `given`, either overlapping or in sequence.
     fn read(given: Value, overlapping: bool) -> bool {
         let judged = judged("register");
         let op = |name, number| (judged.small.op)(name, number, &Value::Nil);

@@ -1,37 +1,28 @@
-//! Any machine under [stateright](https://www.stateright.rs)'s exhaustive checker: every
-//! state that a tiny cluster can reach, within bounds, instead of those that a run happens to.
+//! Exhaustive model checking of a small cluster, with [stateright](https://www.stateright.rs).
 //!
-//! [`check`] explores; [`explore`] serves stateright's explorer. The machines are the very ones
-//! that run as processes. A state of the model holds every node with its timers and disk, the
-//! messages on their way, the clients and what they were told. What can happen: a message arrives, twice perhaps; a timer runs out,
-//! on time or late; a disk finishes; a node crashes, with any part of what its disk had not yet
-//! finished, and starts again; the controller shuts a node off that another asked it to; a client
-//! asks. Loss, delay, pauses, partitions and dead nodes need no steps of their own: they are
-//! messages that don't arrive and nodes that do nothing for as long as the story lasts.
+//! [`check`] explores the state space, and [`explore`] serves stateright's explorer. The machines are the same types
+//! that run as processes. A state holds each node with its timers and disk, the messages in flight, and the clients'
+//! history. The actions are message delivery or duplication, a timer firing on time or late, a sync completing, a crash
+//! that keeps any prefix of the unsynced writes, fencing, and a client request. Loss, delay, pauses, partitions and
+//! dead nodes are paths on which a message is not delivered or a node takes no step.
 //!
-//! **Properties**: what clients are told is what the workload promises ([`Small`], judged by the judge
-//! that judges runs); at most one node leads in a term, where nodes lead; nodes that have applied
-//! equally much of the log have applied the same, where there is one. And, so that these are not kept by
-//! doing nothing: a node leads some time, and all operations succeed some time.
+//! **Properties.** The history passes the workload's checker (see [`Small`]). At most one node leads in a term. Nodes
+//! with the same applied index have the same log. To rule out vacuous results, some state must have a leader, and in
+//! some state all operations must have succeeded.
 //!
-//! **Machines** are [`Nodes`]: [`Machines`] makes them of any
-//! [`ModelCheckable`](duress_target_api::ModelCheckable) protocol, which may say by
-//! [`Explored`](duress_target_api::Explored) how it makes for fewer states.
+//! [`Machines`] implements [`Nodes`] for any [`ModelCheckable`](duress_target_api::ModelCheckable) protocol, which can
+//! reduce its state space with [`Explored`](duress_target_api::Explored).
 //!
-//! **What is abstracted away**
-//! - *Time.* All nodes share one monotonic clock. It stands still except when a timer runs out:
-//!   then it advances to the timer's time, or, when late, past every time-out. So durations
-//!   matter only as "not yet" or "long ago". Leases are explored with perfect clocks only, whatever
-//!   drift is configured, and those of locks are no promise that anybody holds a lock alone: only
-//!   tokens are judged.
-//! - *Wall clocks* stand still, an hour apart if [`Bounds::skewed_clocks`] says so.
-//! - *Lengths of time* that a machine says don't matter (`Explored::tamed`).
-//! - *Requests* reach the node they are sent to at once, and answers their client, unless clients
-//!   may ask again: then answers may be late or lost. A request that is refused at once, for
-//!   certain, counts as not having been made.
-//! - *The disk* loses a suffix of the writes it had not finished; it doesn't tear or corrupt.
-//! - The bounds of [`Bounds`], among them that of terms, without which leaders could duel for
-//!   ever.
+//! **Abstractions**
+//! - All nodes share one monotonic clock. It advances only when a timer fires: to the timer's deadline, or past all
+//!   timeouts if the timer is late. Leases are therefore explored with perfect clocks, and for locks only fencing
+//!   tokens are checked.
+//! - Wall clocks are constant, and an hour apart with [`Bounds::skewed_clocks`].
+//! - A machine can normalize irrelevant durations (`Explored::tamed`).
+//! - Requests arrive instantly. So do responses, unless retries are enabled. A request with an immediate, definite
+//!   refusal is treated as never sent.
+//! - A disk loses a suffix of its unsynced writes, and never tears or corrupts one.
+//! - [`Bounds`] limits everything else, including terms, without which leaders could duel forever.
 
 mod actions;
 mod bounds;

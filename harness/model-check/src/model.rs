@@ -19,14 +19,13 @@ pub(crate) const SOME_LEADER: &str = "a node leads";
 /// Every client comes to the end of its script, and nothing was refused.
 pub(crate) const ALL_DONE: &str = "every operation succeeds";
 
-/// A cluster with what is expected of it.
+/// A cluster with its properties.
 pub(crate) struct Checked {
     pub cluster: Cluster,
-    /// By property, the first state found that breaks it. The checker goes on for a while after
-    /// a discovery and would put a later, longer one in its place; so later ones are let pass.
-    /// `None` tells the truth of every state.
+    /// The first discovery for each property. stateright keeps running briefly after a discovery and would replace it
+    /// with a longer path, so later discoveries are hidden. `None` reports every state.
     firsts: Option<BTreeMap<&'static str, OnceLock<State>>>,
-    /// Nothing more is to be explored.
+    /// Whether all actions are disabled.
     stopped: AtomicBool,
 }
 
@@ -37,23 +36,23 @@ impl Checked {
         Checked { cluster, firsts, stopped: AtomicBool::new(false) }
     }
 
-    /// From now on nothing can happen in any state, so that the exploration soon ends.
+    /// Disables all actions, so that the search drains.
     pub(crate) fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// Everything is as before [`stop`](Checked::stop).
+    /// Undoes [`stop`](Checked::stop).
     pub(crate) fn go_on(&self) {
         self.stopped.store(false, Ordering::Relaxed);
     }
 
-    /// Whether `state` is the first of its kind.
+    /// Whether `state` is the first discovery for the property.
     fn is_first(&self, name: &str, state: &State) -> bool {
         let Some(first) = self.firsts.as_ref().and_then(|firsts| firsts.get(name)) else { return true };
         first.get_or_init(|| state.clone()) == state
     }
 
-    /// Whether `state` keeps `property`, as far as it is the first that doesn't.
+    /// The value of an invariant, with all violations after the first hidden.
     fn keeps(&self, name: &str, keeps: bool, state: &State) -> bool {
         keeps || !self.is_first(name, state)
     }
@@ -139,7 +138,7 @@ impl Model for Checked {
     }
 }
 
-/// Whether a discovery for a property is bad news.
+/// Whether a discovery for this kind of property is a violation.
 pub(crate) fn is_failure(expectation: &Expectation) -> bool {
     *expectation == Expectation::Always
 }

@@ -1,6 +1,5 @@
-//! Nodes as an exploration sees them: values whose meaning only their own machine knows, and which
-//! everybody can compare, hash and show. So what explores is the same for all machines and compiled
-//! once; what is compiled for each is in `typed`.
+//! Type-erased nodes and messages, which can be compared, hashed and printed. The search is therefore compiled once,
+//! and only `typed` is compiled per machine.
 
 use std::any::Any;
 use std::collections::hash_map::DefaultHasher;
@@ -13,7 +12,7 @@ use duress_core::history::Op;
 use duress_core::plugin::Facts;
 use duress_target_api::{Asker, NodeId, Pace, Reading, Reply, RequestId, Status};
 
-/// A value of one machine's, with its hash; cheap to clone.
+/// A type-erased value with a cached hash. Cloning is cheap.
 #[derive(Clone)]
 pub struct Part {
     hash: u64,
@@ -61,13 +60,13 @@ impl Part {
         Part { hash: hasher.finish(), held: Arc::new(value) }
     }
 
-    /// The value. Parts of one exploration are all of one machine's.
+    /// Downcasts the value. All values in one exploration belong to the same machine type.
     pub(crate) fn get<T: Any>(&self) -> &T {
         let held: &dyn Any = &*self.held;
-        held.downcast_ref().expect("a part of this machine's")
+        held.downcast_ref().expect("the value belongs to this machine type")
     }
 
-    /// By which parts are put in order: any order will do, as long as it is always the same.
+    /// An arbitrary but deterministic sort key.
     pub(crate) fn place(&self) -> u64 {
         self.hash
     }
@@ -97,17 +96,17 @@ impl fmt::Debug for Part {
 #[derive(Clone)]
 pub struct Node {
     pub(crate) whole: Part,
-    /// What it says of itself.
+    /// The node's reported status.
     pub(crate) status: Status,
-    /// When each timer that is set runs out, in the timers' order.
+    /// The deadline of each pending timer, in timer order.
     pub(crate) timers: Vec<Duration>,
-    /// How many writes a crash may take.
+    /// The number of writes that a crash can lose.
     pub(crate) unsynced: usize,
-    /// Whether it waits for its disk.
+    /// Whether a sync is pending.
     pub(crate) syncing: bool,
 }
 
-// The rest follows from the whole.
+// The other fields are derived from `state`.
 impl PartialEq for Node {
     fn eq(&self, other: &Self) -> bool {
         self.whole == other.whole
@@ -128,90 +127,88 @@ impl fmt::Debug for Node {
     }
 }
 
-/// What happens to a node.
+/// An input to a node.
 pub enum Given<'a> {
-    /// It starts, with what its disk holds.
+    /// The node starts from the contents of its disk.
     Started,
     /// A message arrives.
     Message {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: &'a Part,
     },
-    /// One of its timers runs out: the place of that in [`Node`]'s list.
+    /// The pending timer with this index fires.
     Timer(usize),
-    /// A client asks.
+    /// A client request.
     Request {
-        /// Names the attempt.
+        /// The identifier of the attempt.
         id: RequestId,
-        /// Who asks.
+        /// The client and its sequence number.
         who: Asker,
-        /// What is asked.
+        /// The operation.
         op: &'a Op,
     },
-    /// Everything that it asked for is on disk.
+    /// The pending sync completes.
     Synced,
-    /// Another node is shut off.
+    /// Another node has been fenced.
     Fenced(NodeId),
 }
 
-/// What a node wants of others.
+/// An effect that is visible outside the node.
 pub enum Spoken {
-    /// To tell another node.
+    /// A message to another node.
     Send {
-        /// Whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The message.
         message: Part,
     },
-    /// To answer a client.
+    /// A response to a client.
     Respond {
-        /// Which attempt.
+        /// The identifier of the attempt.
         id: RequestId,
-        /// The answer.
+        /// The response.
         reply: Reply,
     },
-    /// Another node shut off.
+    /// A request to fence another node.
     Fence(NodeId),
 }
 
-/// What came of an input.
+/// The result of an input.
 pub struct Turned {
-    /// The node as it is now.
+    /// The node's new state.
     pub node: Node,
-    /// Whether anything came of it.
+    /// Whether the input changed the machine or had an effect.
     pub changed: bool,
-    /// What the node wants of others, in order.
+    /// The external effects, in order.
     pub spoken: Vec<Spoken>,
 }
 
 /// Machines of one kind in one configuration, to be explored.
 pub trait Nodes: Send + Sync {
-    /// What the target says of itself.
+    /// The target's properties.
     fn facts(&self) -> &Facts;
 
-    /// A node that has not been started: a new one, or what a crash leaves of one whose disk had
-    /// finished so many writes more.
+    /// A node before its start. `crashed` is its previous incarnation, with the number of unsynced writes that survive.
     fn fresh(&self, me: NodeId, left: Option<(&Node, usize)>) -> Node;
 
-    /// Gives a node an input. `asked` tells what an attempt asks for. `None` of a request that the
-    /// service doesn't have.
+    /// Applies an input. `op_of` looks up the operation of an attempt. Returns `None` for an unsupported request.
     fn input(&self, node: &Node, given: Given<'_>, now: Reading, asked: &dyn Fn(RequestId) -> Op) -> Option<Turned>;
 
-    /// The ways in which a timer, by its place, may run out.
+    /// The ways in which the timer with this index may fire.
     fn paces(&self, node: &Node, timer: usize) -> &'static [Pace];
 
-    /// The number that a bound of terms counts.
+    /// Maps a term to the number that the term bound limits.
     fn round(&self, term: u64) -> u64;
 
-    /// Whether a cluster is at work only after every timer has run out once.
+    /// Whether a warm start must fire every timer once.
     fn wound_up(&self) -> bool;
 
-    /// A message in words.
+    /// Describes a message.
     fn message_words(&self, message: &Part) -> String;
 
-    /// What a node does whose timer runs out, in words.
+    /// Describes the firing of a timer.
     fn timer_words(&self, node: &Node, timer: usize, pace: Pace) -> String;
 }
 

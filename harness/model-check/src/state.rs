@@ -22,7 +22,7 @@ pub(crate) struct Shared<T> {
 
 impl<T: Hash> Shared<T> {
     pub(crate) fn new(value: T) -> Self {
-        // Its keys are fixed: the same in every run.
+        // `DefaultHasher::new` has fixed keys, so the hash is deterministic.
         let mut hasher = DefaultHasher::new();
         value.hash(&mut hasher);
         Shared { hash: hasher.finish(), value: Arc::new(value) }
@@ -63,7 +63,7 @@ impl<T: fmt::Debug> fmt::Debug for Shared<T> {
     }
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Envelope {
     pub from: NodeId,
@@ -72,7 +72,7 @@ pub(crate) struct Envelope {
 }
 
 impl Envelope {
-    /// By which messages are put in order where their own order doesn't matter.
+    /// The canonical order of messages when reordering is allowed.
     pub(crate) fn place(&self) -> (NodeId, NodeId, u64) {
         (self.from, self.to, self.message.place())
     }
@@ -81,15 +81,15 @@ impl Envelope {
 /// A client, following its script.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Client {
-    /// Operations that ended, for certain.
+    /// The number of operations with a definite outcome.
     pub ended: u8,
-    /// Those of them that succeeded.
+    /// The number of successful operations.
     pub succeeded: u8,
-    /// How often the present operation was asked for; zero if there is none.
+    /// The number of attempts of the pending operation, or zero if there is none.
     pub tried: u8,
 }
 
-/// What has been used of the bounds.
+/// The consumed part of each bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Used {
     pub timeouts: u8,
@@ -102,19 +102,19 @@ pub(crate) struct Used {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct State {
     pub nodes: Vec<Node>,
-    /// Messages on their way, by link; those of a link in the order in which they may arrive.
+    /// Messages in flight, sorted by link and then by delivery order.
     pub network: Vec<Envelope>,
-    /// Who asked the controller to shut off whom.
+    /// Pending fencing requests, as (requester, victim).
     pub fences: BTreeSet<(NodeId, NodeId)>,
     /// Every node's monotonic clock.
     pub clock: Duration,
     pub clients: Vec<Client>,
-    /// Answers on their way to clients, each with who gives it: only if clients may ask again.
+    /// Responses in flight, with their senders. Used only if retries are enabled.
     pub answers: BTreeMap<RequestId, (NodeId, Reply)>,
     pub history: Shared<History>,
-    /// Who has led in each term.
+    /// The leader of each term.
     pub led: BTreeMap<u64, NodeId>,
-    /// A term in which two have.
+    /// A term that had two leaders.
     pub led_twice: Option<u64>,
     pub used: Used,
 }

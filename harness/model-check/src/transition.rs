@@ -1,4 +1,4 @@
-//! Taking a step: what a node's input does to it, and where its effects go.
+//! Applies an input to a node, and routes its effects.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use crate::state::{Envelope, Shared, State};
 /// How far each node's wall clock is ahead of the one before, when they are skewed.
 const SKEW: Duration = Duration::from_secs(3600);
 
-/// First messages that are delivered before exploring begins, at most.
+/// The maximum number of deliveries during a warm start.
 const MAX_WARM_UP: usize = 10_000;
 
-/// A step being taken.
+/// A transition in progress.
 pub(crate) struct Turn<'a> {
     pub cluster: &'a Cluster,
     pub state: State,
     pub notes: Option<&'a mut Vec<String>>,
-    /// The attempt that the step makes.
+    /// The request that this transition sends.
     pub asked: Option<RequestId>,
-    /// It was refused at once, for certain.
+    /// Whether that request got an immediate, definite refusal.
     pub refused: bool,
 }
 
@@ -37,20 +37,20 @@ impl Turn<'_> {
     }
 
     fn reading(&self, node: NodeId) -> Reading {
-        // Wall clocks stand still: nothing but leases of locks, which nobody asks for, and the
-        // tags of `timestamps: wall` depends on them.
+        // Wall clocks are constant. Only lock leases, which are not checked, and the tags of `timestamps: wall` depend
+        // on them.
         let ahead = if self.cluster.bounds.skewed_clocks { SKEW * u32::from(node.0) } else { Duration::ZERO };
         Reading { wall: SKEW + ahead, monotonic: self.state.clock }
     }
 
-    /// Takes a message that arrives from the network.
+    /// Removes a delivered message from the network.
     pub(crate) fn take(&mut self, envelope: &Envelope, again: bool) {
         let network = &mut self.state.network;
         let Some(at) = network.iter().position(|one| one == envelope) else { return };
         let link = |one: &Envelope| (one.from, one.to);
         let first = match self.cluster.bounds.reordering {
             true => at,
-            // Those before it are lost.
+            // Earlier messages on the link are lost.
             false => network.partition_point(|one| link(one) < link(envelope)),
         };
         let last = if again { at } else { at + 1 };
@@ -77,7 +77,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Gives a node an input. Whether anything came of it.
+    /// Applies an input, and returns whether it had any effect.
     pub(crate) fn input(&mut self, node: NodeId, given: Given<'_>) -> bool {
         let now = self.reading(node);
         let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
@@ -85,7 +85,7 @@ impl Turn<'_> {
         let place = &mut self.state.nodes[usize::from(node.0)];
         let Some(Turned { node: after, changed, spoken }) = self.cluster.machines.input(place, given, now, &asked)
         else {
-            // The service doesn't have what was asked for: nobody need ask again.
+            // The target does not support the operation.
             self.refused = true;
             return false;
         };
@@ -116,7 +116,7 @@ impl Turn<'_> {
         changed
     }
 
-    /// Delivers messages in order until none is left, disks being quick.
+    /// Delivers all messages in order, with instant syncs.
     pub(crate) fn deliver_all(&mut self) {
         for _ in 0..MAX_WARM_UP {
             if self.state.network.is_empty() {
@@ -128,7 +128,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Lets all timers of a node run out late, each once, disks being quick.
+    /// Fires each of a node's timers once, late, with instant syncs.
     pub(crate) fn wind_up(&mut self, node: NodeId) {
         self.state.clock = self.state.clock.max(LONG);
         let set = |turn: &Self| turn.state.nodes[usize::from(node.0)].timers.len();
@@ -137,7 +137,7 @@ impl Turn<'_> {
             let before = set(self);
             self.input(node, Given::Timer(timer));
             self.finish_syncs(node);
-            // Most are set again at once.
+            // Advance only if the timer was set again.
             timer += usize::from(set(self) >= before);
         }
     }
@@ -152,7 +152,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Lets those disks finish whose nodes can't be stopped before they do.
+    /// Completes the syncs that no crash or fencing can interrupt.
     pub(crate) fn finish_dull_syncs(&mut self) {
         let bounds = &self.cluster.bounds;
         if bounds.overlapping_syncs || self.state.used.crashes < bounds.crashes {
@@ -170,11 +170,11 @@ impl Turn<'_> {
         }
     }
 
-    /// Ends a node's life and begins its next.
+    /// Crashes and restarts a node.
     pub(crate) fn restart(&mut self, node: NodeId, kept: usize) {
         let place = &mut self.state.nodes[usize::from(node.0)];
         *place = self.cluster.machines.fresh(node, Some((place, kept)));
-        // Nobody is left to be told.
+        // The node's own fencing requests die with it.
         self.state.fences.retain(|(by, _)| *by != node);
         self.input(node, Given::Started);
     }
@@ -197,7 +197,7 @@ impl Turn<'_> {
         self.input(node, Given::Request { id, who, op: &op });
     }
 
-    /// A node answers an attempt. The answer arrives at once unless it matters that it may not.
+    /// Sends a response. It is delivered instantly unless a retry could make its delay matter.
     fn answer(&mut self, id: RequestId, node: NodeId, reply: Reply) {
         if tells(&reply) && self.cluster.bounds.retries > 0 {
             self.note(|_| format!("{node} answers client {}", (id.0 >> 16) + 1));
@@ -207,7 +207,7 @@ impl Turn<'_> {
         }
     }
 
-    /// A client hears an answer to an attempt. Only the present operation's is listened to.
+    /// Delivers a response. Responses to earlier operations are ignored.
     pub(crate) fn hear(&mut self, id: RequestId, node: NodeId, reply: Reply) {
         let (client, index, attempt) = ((id.0 >> 16) as u8, (id.0 >> 8) as u8, id.0 as u8);
         let Some(progress) = self.state.clients.get_mut(usize::from(client)) else { return };
@@ -223,7 +223,7 @@ impl Turn<'_> {
                 let definite = disposition != Disposition::Unknown;
                 self.refused |= definite && self.asked == Some(id);
                 if !definite || progress.tried > 1 {
-                    // It may have had, or have yet, an effect, if only by another attempt.
+                    // The operation may still take effect, possibly through another attempt.
                     return self.note(|_| words);
                 }
                 End::Refused
@@ -231,7 +231,7 @@ impl Turn<'_> {
         };
         progress.tried = 0;
         progress.ended += 1;
-        // Nobody listens to answers to its other attempts.
+        // Drop the responses to the other attempts.
         self.state.answers.retain(|id, _| (id.0 >> 16) as u8 != client);
         progress.succeeded += u8::from(end != End::Refused);
         let mut history = (*self.state.history).clone();
@@ -241,8 +241,7 @@ impl Turn<'_> {
     }
 }
 
-/// Whether an answer says something of the state: it gives something back, or refuses for what was
-/// found.
+/// Whether a response reveals state, as a success or as a failure with the current value.
 fn tells(reply: &Reply) -> bool {
     match reply.disposition {
         Disposition::Ok => true,
@@ -251,7 +250,7 @@ fn tells(reply: &Reply) -> bool {
     }
 }
 
-/// What an answer answers that nobody has asked for.
+/// A placeholder operation for an unsolicited response.
 fn nothing() -> Op {
     Op::new(duress_core::history::Function::Read, Value::Nil)
 }

@@ -16,7 +16,7 @@ pub struct Machines<P: ModelCheckable> {
 }
 
 impl<P: ModelCheckable> Machines<P> {
-    /// Those of a configuration, which has these facts.
+    /// The nodes of one configuration.
     pub fn new(config: &P::Config, facts: &Facts) -> Machines<P> {
         let explored = P::explored();
         Machines { config: (explored.tamed)(config), facts: facts.clone(), explored }
@@ -30,26 +30,26 @@ enum Write<R> {
     Rewrite(Vec<R>),
 }
 
-/// All of a node.
+/// The complete state of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Whole<P: ModelCheckable> {
     machine: P,
-    /// Each timer that is set, in their order, and when it runs out.
+    /// The pending timers in order, with their deadlines.
     timers: Vec<(P::Timer, Duration)>,
-    /// What a crash leaves.
+    /// The durable records.
     log: Vec<P::Record>,
-    /// What of this life a crash may take, oldest first.
+    /// The writes that a crash can lose, oldest first.
     unsynced: Vec<Write<P::Record>>,
-    /// Counts the writes of this life.
+    /// The number of writes in this incarnation.
     written: u64,
-    /// How many of them the machine wants to be durable.
+    /// The number of writes that the latest sync request covers.
     asked: u64,
-    /// How many of them are.
+    /// The number of durable writes.
     durable: u64,
 }
 
 impl<P: ModelCheckable> Whole<P> {
-    /// Puts the oldest writes on disk, down to what remains.
+    /// Makes the oldest `count` unsynced writes durable.
     fn reach_disk(&mut self, count: usize) {
         for write in self.unsynced.drain(..count) {
             match write {

@@ -1,14 +1,12 @@
-//! The client's own part in a workload: what it does besides asking the target.
+//! The client-side logic of workloads: leases, and access to the resource that they protect.
 //!
-//! Leases and the use of what they protect. A client host runs one [`ClientMachine`], which does no
-//! IO and reads no clock, so that hosts of both worlds behave alike. What all clients share outside
-//! the target, such as the [`Resource`] that locks protect, is with whoever drives the hosts.
+//! Each client host runs one [`ClientMachine`]. It does no I/O and reads no clock, so simulated and real hosts behave
+//! alike. State that all clients share outside the target, such as the [`Resource`], belongs to the executor.
 //!
-//! A host asks [`begin`](ClientMachine::begin) of every operation. If it is told to ask the target,
-//! it does, and [`learn`](ClientMachine::learn) is told how that ended. If it is told to work, it
-//! waits that long by its own clock, and then does to the resource what
-//! [`worked`](ClientMachine::worked) says, *without another look at its lease*: that is the mistake
-//! which fencing tokens make harmless (M. Kleppmann, "How to do distributed locking", 2016).
+//! The host calls [`begin`](ClientMachine::begin) for every operation. For a request to the target, it reports the
+//! outcome to [`learn`](ClientMachine::learn). For local work, it waits on its own clock and then applies the write
+//! from [`worked`](ClientMachine::worked), *without checking the lease again*. That is the race which fencing tokens
+//! make safe (M. Kleppmann, "How to do distributed locking", 2016).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,40 +16,39 @@ use duress_checker_api::LockOp;
 use duress_core::history::{Op, Outcome, Value};
 use smol_str::SmolStr;
 
-/// How many leases a client host remembers. The one that runs out first is forgotten first.
+/// The maximum number of leases per client host. The lease that expires first is evicted.
 const MAX_LEASES: usize = 16 << 10;
 
-/// A holder that has been at work for less doesn't count as one yet.
+/// The minimum time into an access before the client counts as an active holder.
 const AT_WORK: Duration = Duration::from_millis(20);
 
-/// What a client host does about an operation.
+/// The way in which a client host executes an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Begin {
-    /// Ask the target.
+    /// Send it to the target.
     Ask,
     /// Work for this long by the host's own clock, and then use the resource.
     Work(Duration),
-    /// Nothing. The operation has failed, for this reason, in a short stable name.
+    /// Fail it immediately, with this stable error name.
     Refuse(&'static str),
 }
 
-/// One client host's part. Times are readings of its monotonic clock.
+/// The workload logic of one client host. Times are readings of the host's monotonic clock.
 pub trait ClientMachine: fmt::Debug + Send {
-    /// A new host's, in old memory.
+    /// Resets the state for a new run, keeping allocations.
     fn reset(&mut self);
 
-    /// An operation is to be carried out.
+    /// Decides how to execute an operation.
     fn begin(&mut self, op: &Op, now: Duration) -> Begin;
 
-    /// The work for an operation is done: what is asked of the resource. `None` if the operation
-    /// has no work to it.
+    /// The write to apply when the operation's local work ends. `None` if it has no local work.
     fn worked(&self, op: &Op) -> Option<Write>;
 
-    /// An operation that the target was asked for at `sent` has ended.
+    /// Records the completion of a request that was sent at `sent`.
     fn learn(&mut self, op: &Op, outcome: Outcome, result: &Value, sent: Duration);
 }
 
-/// How long an operation takes of its client besides asking the target; `None` of those that ask it.
+/// The duration of an operation's local work, or `None` if it goes to the target.
 pub fn work(op: &Op) -> Option<Duration> {
     match LockOp::of(op) {
         Some(LockOp::Access { work_ms, .. }) => Some(Duration::from_millis(work_ms)),
@@ -59,26 +56,25 @@ pub fn work(op: &Op) -> Option<Duration> {
     }
 }
 
-/// Whether a client is in the middle of an operation's work, so long after the invocation: it has
-/// checked its lease some time ago, and has most of the work before its write still to do. If so,
-/// how long that will be.
+/// The remaining local work at `since` after the invocation, if the client is well past its lease check and still well
+/// before its write.
 pub fn at_work(op: &Op, since: Duration) -> Option<Duration> {
     let work = work(op)?;
     let left = work.saturating_sub(since);
     (since >= AT_WORK && left >= work / 3).then_some(left)
 }
 
-/// What a client wants to do to the resource.
+/// A write to the protected resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// The lock that should protect it.
+    /// The lock that protects the resource.
     pub lock: SmolStr,
-    /// The token that the client shows.
+    /// The client's fencing token.
     pub token: u64,
 }
 
-/// What locks protect: one storage per lock, outside the target. With fencing it refuses a token
-/// older than the newest that it has seen.
+/// The storage that locks protect, outside the target. With fencing, it rejects a token that is older than the newest
+/// one seen for that lock.
 #[derive(Clone, Debug, Default)]
 pub struct Resource {
     fencing: bool,
@@ -86,15 +82,15 @@ pub struct Resource {
 }
 
 impl Resource {
-    /// One that nobody has used.
+    /// An unused resource.
     pub fn new(fencing: bool) -> Resource {
         Resource { fencing, newest: BTreeMap::new() }
     }
 
-    /// A client writes.
+    /// Applies a write.
     ///
     /// # Errors
-    /// Why not, in a short stable name.
+    /// `fenced`, if the token is stale.
     pub fn write(&mut self, Write { lock, token }: Write) -> Result<(), &'static str> {
         let newest = self.newest.entry(lock).or_default();
         if self.fencing && token < *newest {
@@ -105,14 +101,13 @@ impl Resource {
     }
 }
 
-/// Until when a host's leases run, by its monotonic clock. Operations that have nothing to do with
-/// leases ask the target and teach nothing.
+/// The expiry times of a host's leases, on its monotonic clock. Other operations pass through to the target.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     expiries: BTreeMap<(SmolStr, u64), Duration>,
 }
 
-/// What an operation is about, as far as leases go.
+/// The effect of an operation on leases.
 enum About<'a> {
     Acquire { lock: &'a SmolStr, lease: Duration },
     Renew { lock: &'a SmolStr, token: u64, lease: Duration },
@@ -152,8 +147,7 @@ impl ClientMachine for Leases {
         }
     }
 
-    /// A lease is counted from when it was asked for: the service counts from later, so the client
-    /// never believes too long in it.
+    /// A lease is timed from the request. The service starts it later, so the client's estimate is conservative.
     fn learn(&mut self, op: &Op, outcome: Outcome, result: &Value, sent: Duration) {
         match (about(op), outcome) {
             (About::Acquire { lock, lease }, Outcome::Ok) => {
@@ -164,13 +158,13 @@ impl ClientMachine for Leases {
             (About::Renew { lock, token, lease }, Outcome::Ok) => {
                 self.runs_until(lock, token, sent.saturating_add(lease));
             }
-            // It may have been shortened.
+            // The renewal may have shortened the lease.
             (About::Renew { lock, token, lease }, Outcome::Info) => {
                 if let Some(expiry) = self.expiries.get_mut(&(lock.clone(), token)) {
                     *expiry = (*expiry).min(sent.saturating_add(lease));
                 }
             }
-            // It is over, or may be.
+            // Whatever the outcome, the lease may have ended.
             (About::Release { lock, token }, _) => {
                 self.expiries.remove(&(lock.clone(), token));
             }
@@ -233,7 +227,7 @@ mod tests {
             (renew(100), Outcome::Ok, 149, 150),
             (renew(100), Outcome::Fail, 99, 100),
             (renew(100), Outcome::Info, 99, 100),
-            // It may have been shortened.
+            // The renewal may have shortened the lease.
             (renew(10), Outcome::Info, 59, 60),
             (renew(10), Outcome::Fail, 99, 100),
             (release.clone(), Outcome::Ok, 0, 1),

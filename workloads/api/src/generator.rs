@@ -1,57 +1,51 @@
-//! What every generator of operations offers.
+//! The generator trait.
 
 use std::time::Duration;
 
 use duress_core::history::{Completion, Op, Process};
 
-/// One of the clients that work side by side. Its process changes after an indeterminate
-/// operation; the slot remains.
+/// One of the concurrent clients. It gets a new process after an indeterminate operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Slot {
     /// From zero to the concurrency, exclusive.
     pub index: usize,
-    /// The process that the slot is at present.
+    /// The slot's current process.
     pub process: Process,
 }
 
-/// What a slot does next.
+/// A slot's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Invoke this operation now.
     Op(Op),
-    /// Nothing until this time since the main phase began; ask again then. Always later than the
-    /// time of asking.
+    /// Poll again at this time since the start of the main phase. Invariant: later than `now`.
     Wait(Duration),
-    /// This slot is finished; don't ask again.
+    /// The slot has finished.
     Done,
 }
 
-/// An operation of the final phase, with the node that has to be asked.
+/// An operation of the final phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinalOp {
-    /// Which node, from zero.
+    /// The index of the node to send it to.
     pub node: usize,
-    /// What is asked.
+    /// The operation.
     pub op: Op,
 }
 
 /// A source of operations.
 ///
-/// A slot has at most one operation in progress: between a [`Next::Op`] and the call of
-/// [`completed`](Generator::completed) for it, the slot is not asked. Decisions are functions of
-/// the seed, the slot, and the number of the slot's operation, so leaving out an operation of one
-/// slot leaves the decisions of the others alone; what is shared between slots (which key is in
-/// use, what was last read) follows the order of calls.
+/// A slot is not polled between a [`Next::Op`] and its [`completed`](Generator::completed) call. Decisions are keyed by
+/// the seed, the slot and the slot's operation count, so removing one slot's operation does not change the decisions of
+/// others. State shared between slots, such as the active keys, follows the order of calls.
 pub trait Generator: Send {
-    /// What `who` does at time `now` since the main phase began.
+    /// The next action of `slot`. `now` is the time since the start of the main phase.
     fn next(&mut self, who: Slot, now: Duration) -> Next;
 
-    /// An operation of `who` ended at time `now`. `who` is the slot as it was when it invoked the
-    /// operation.
+    /// Records a completion. `slot` has the process that invoked the operation.
     fn completed(&mut self, who: Slot, completion: &Completion, now: Duration);
 
-    /// The operations of the final phase, to be carried out when everything is healed and the
-    /// target answers again. Each is a separate process's.
+    /// The operations of the final phase, which run after healing and recovery, each in its own process.
     fn finale(&self) -> Vec<FinalOp> {
         Vec::new()
     }

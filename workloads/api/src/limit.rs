@@ -1,4 +1,4 @@
-//! Generators that hold another one back: by rate, by time, by number of operations.
+//! Generator adapters that limit the rate, the duration or the number of operations.
 
 use std::time::Duration;
 
@@ -22,8 +22,7 @@ pub struct Stagger<G> {
 }
 
 impl<G: Generator> Stagger<G> {
-    /// At most `rate` operations per second over `slots` slots. The rate is taken to lie within
-    /// one operation in a million seconds and a thousand million per second.
+    /// At most `rate` operations per second over `slots` slots. The rate is clamped to `1e-6..=1e9`.
     pub fn new(inner: G, rate: f64, slots: usize, seed: Seed) -> Stagger<G> {
         let shift = Duration::from_secs_f64(1.0 / rate.clamp(1e-6, 1e9));
         let slots = slots.max(1);

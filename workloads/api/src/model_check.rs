@@ -1,23 +1,22 @@
-//! Workloads in miniature: what a model checker asks of a tiny cluster, one thing after the other, and
-//! what judges the answers in every state.
+//! Minimal workloads for the model checker.
 
 use duress_checker_api::Judge;
 use duress_core::history::{Op, Value};
 
-/// A workload in miniature. Everything is about one thing: one register, one lock.
+/// A workload that is small enough for model checking. It uses a single key.
 #[derive(Clone, Copy)]
 pub struct Small {
-    /// What can be asked, by name.
+    /// The names of its operations.
     pub names: &'static [&'static str],
-    /// What the first client asks, and what the second one does.
+    /// The default operations of the first and the second client.
     pub usual: [&'static str; 2],
-    /// An operation: that of a name, as the so-manieth of all, for a client that was last given this
-    /// (nothing at first).
+    /// Builds an operation from its name, its index among all operations, and the client's latest result (initially
+    /// nil).
     pub op: fn(&str, usize, &Value) -> Op,
-    /// What must be true of the answers, in words.
+    /// A description of the guarantee.
     pub promise: &'static str,
-    /// What is wrong if it isn't, in words that are followed by what clients saw.
+    /// The description of a violation. The clients' history is appended to it.
     pub broken: &'static str,
-    /// Tells whether it is. Operations are hours apart, so that a lease is no excuse.
+    /// The checker. Operations are timed hours apart, so every lease has expired by the next one.
     pub judge: &'static dyn Judge,
 }

@@ -11,60 +11,57 @@ use smol_str::format_smolstr;
 use crate::limit::{OpLimit, Stagger, TimeLimit};
 use crate::{Generator, Small};
 
-/// What the harness asks to see whether a node serves: the operation that the target names for it,
-/// about a thing of its own each time.
+/// A readiness probe: the target's probe function on a key that is unique to `number`.
 pub fn probe(function: &str, number: u64) -> Op {
     Op::on(Function::named(function), format_smolstr!("{}{number}", duress_core::history::PROBES), 1)
 }
 
-/// What is asked of a target: a plug with operations and a judge.
+/// A workload plugin, which provides a generator and default checkers.
 pub trait Workload: duress_core::plugin::Workload {
-    /// Where its operations come from, without regard to their rate, number and time, every choice
-    /// drawn from `seed`.
+    /// Creates the generator, without rate, count or time limits.
     fn generator(&self, options: &Opts, size: &Size, seed: Seed) -> Box<dyn Generator>;
 
-    /// What its answers are judged by, unless a scenario says otherwise.
+    /// The default checkers.
     fn judges(&self, options: &Opts) -> Vec<Box<dyn Judge>>;
 
-    /// The same of a target that says this of itself.
+    /// The default checkers for a target with these properties.
     fn judges_of(&self, options: &Opts, _facts: &Facts) -> Vec<Box<dyn Judge>> {
         self.judges(options)
     }
 
-    /// What is asked where every state of a tiny cluster is explored; `None` if nothing that small
-    /// tells anything.
+    /// The workload's version for the model checker, if it has a meaningful one.
     fn small(&self) -> Option<Small> {
         None
     }
 }
 
-/// The size of what a workload works on.
+/// The dimensions of a run that a generator needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Size {
-    /// How many nodes the target has.
+    /// The number of serving nodes.
     pub nodes: usize,
-    /// How many slots work side by side.
+    /// The number of client slots.
     pub concurrency: usize,
-    /// How long operations are invoked.
+    /// The duration of the main phase.
     pub time: Duration,
 }
 
 /// A workload with its options.
 #[derive(Clone)]
 pub struct Chosen {
-    /// Which.
+    /// The plugin.
     pub workload: &'static dyn Workload,
-    /// With which options.
+    /// The values of its options.
     pub options: Opts,
 }
 
 impl Chosen {
-    /// A workload with every default, but for these options.
+    /// A workload with these options, and defaults for the others.
     pub fn new(workload: &'static dyn Workload, options: &[(&str, Value)]) -> Chosen {
         Chosen { workload, options: Opts::with(workload.options(), options) }
     }
 
-    /// Where its operations come from, every choice drawn from `seed`.
+    /// Creates the generator, with its rate, count and time limits.
     pub fn generator(&self, size: &Size, seed: Seed) -> Box<dyn Generator> {
         let (options, slots) = (&self.options, size.concurrency);
         let seed = seed.derive("workload");
@@ -78,12 +75,12 @@ impl Chosen {
         Box::new(TimeLimit::new(generator, size.time))
     }
 
-    /// What answers are judged by, unless a scenario says otherwise.
+    /// The default checkers.
     pub fn judges(&self) -> Vec<Box<dyn Judge>> {
         self.workload.judges(&self.options)
     }
 
-    /// What those of a target are judged by that says this of itself.
+    /// The default checkers for a target with these properties.
     pub fn judges_of(&self, facts: &Facts) -> Vec<Box<dyn Judge>> {
         self.workload.judges_of(&self.options, facts)
     }

@@ -1,13 +1,12 @@
-//! Whether those were taken for dead who were, and nobody else.
+//! Checks the completeness and accuracy of a failure detector.
 //!
-//! With T. D. Chandra and S. Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems" (1996), but with a bound on
-//! time, so that a finite history can tell:
+//! The properties are those of T. D. Chandra and S. Toueg, "Unreliable Failure Detectors for Reliable Distributed
+//! Systems" (1996), with a time bound so that a finite history decides them:
 //!
-//! - *complete*: an answer names everybody who had been dead for so long when it was asked for;
-//! - *accurate*: it names nobody who had been there for so long when it was given.
+//! - *Completeness:* a reply names every node that had been down for the bound at the invocation.
+//! - *Accuracy:* a reply names no node that was up from the bound before the invocation until the completion.
 //!
-//! A node that was started less long ago may answer what it likes: it can't know yet. Of one that is killed again and
-//! again anything may be said.
+//! Replies of recently started nodes are ignored. A node in a crash loop may be suspected or not.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,23 +16,23 @@ use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
 
-/// The judge.
+/// The failure-detection checker.
 #[derive(Clone, Copy, Debug)]
 pub struct Detection {
-    /// How soon everybody has to know.
+    /// The time within which every node must notice a crash or a restart.
     pub within: Duration,
 }
 
-/// What one node thought of another, over the answers that it gave.
+/// One node's false suspicions of another.
 #[derive(Default)]
 struct Opinion {
-    /// When it last named it without a reason.
+    /// The time of the latest false suspicion.
     wrong: Option<Time>,
-    /// When it first gave a right answer that was asked for after that.
+    /// The time of the first correct reply that was invoked after it.
     right: Option<Time>,
 }
 
-/// Whether a fault kept a host without a process all the time.
+/// Whether the fault kept the host down for the whole interval.
 fn dead(fault: &FaultSpan, host: &str, from: Time, to: Time) -> bool {
     takes_down(&fault.kind)
         && fault.hosts.iter().any(|hit| hit == host)
@@ -58,7 +57,7 @@ impl Judge for Detection {
             deaths.iter().any(|fault| fault.hosts.iter().any(|hit| hit == host) && fault.overlaps(from, to))
         };
         let mut opinions: BTreeMap<(&str, &str), Opinion> = BTreeMap::new();
-        // By death and by who noticed it: after how long.
+        // The detection time, by fault and observer.
         let mut noticed: BTreeMap<(u64, &str), Duration> = BTreeMap::new();
         let (mut answers, mut mistakes, mut misses) = (0, Vec::new(), Vec::new());
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
@@ -81,7 +80,7 @@ impl Judge for Detection {
                 let suspected = named.iter().any(|name| name.as_text().is_some_and(|name| name == node));
                 let opinion = opinions.entry((by, node)).or_default();
                 if suspected && !hits(node, before, told) {
-                    // Answers overtake each other: it is another mistake if a right answer lies between.
+                    // Replies can be reordered, so count a new mistake only after an intervening correct reply.
                     if opinion.wrong.is_none() || opinion.right.is_some_and(|right| right < asked) {
                         mistakes.push(format!("{by} suspected {node} at {:.3} s, which was there.", told.seconds()));
                     }

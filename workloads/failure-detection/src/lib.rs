@@ -1,4 +1,5 @@
-//! The suspicions workload: nodes are asked whom they take for dead, and [the judge](Detection) knows who was.
+//! The `suspicions` workload reads each node's list of suspects, and [`Detection`] compares it with the injected
+//! crashes.
 
 mod checker;
 
@@ -15,7 +16,7 @@ pub use checker::Detection;
 /// The workloads of this crate.
 pub static WORKLOADS: &[&'static dyn Workload] = &[&Suspicions];
 
-/// The operation: whom do you suspect? It gives back their names.
+/// The function that returns the names of the suspected nodes.
 const SUSPECTS: &str = "suspects";
 
 static OPTIONS: &[Opt] = &[
@@ -55,7 +56,7 @@ impl Workload for Suspicions {
     }
 }
 
-/// Everybody always asks the same.
+/// Repeats the one query.
 struct Questions;
 
 impl Generator for Questions {

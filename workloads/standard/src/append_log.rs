@@ -1,4 +1,4 @@
-//! Logs that are only appended to: what was once read at a place never changes.
+//! Append-only logs, whose entries never change once read.
 
 use duress_checker_api::Judge;
 use duress_core::history::{Function, Op, Value};
@@ -62,7 +62,7 @@ struct Logs {
 
 struct Log {
     name: SmolStr,
-    /// Elements given out; each is appended once.
+    /// The last element generated. Elements are unique.
     given: i64,
 }
 

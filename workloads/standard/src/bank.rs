@@ -1,8 +1,7 @@
-//! Transfers between accounts, and reads of all balances at one moment.
+//! Transfers between accounts, and atomic reads of all balances.
 //!
-//! All accounts begin at zero and may be overdrawn, so the balances always sum to zero (Jepsen's bank
-//! begins with money, which somebody must have put there). A total that is off shows a transfer done
-//! by halves; a transfer that is lost or repeated as a whole shows in single balances.
+//! Accounts start at zero and may be overdrawn, so no set-up is needed (unlike in Jepsen) and the total is always zero.
+//! A wrong total shows a partial transfer. A lost or duplicated transfer shows in individual balances.
 
 use std::time::Duration;
 
@@ -71,7 +70,7 @@ struct Bank {
     begun: Vec<u64>,
 }
 
-/// What a decision is about; the last word of its key.
+/// The last element of each decision's key.
 const KIND: u64 = 1;
 const FROM: u64 = 2;
 const TO: u64 = 3;
@@ -93,7 +92,7 @@ impl Generator for Bank {
             return Next::Op(self.read());
         }
         let from = decide(FROM).below(self.accounts);
-        // Any but that one.
+        // Any account except `from`.
         let to = (from + 1 + decide(TO).below(self.accounts - 1)) % self.accounts;
         let amount = 1 + decide(AMOUNT).below(self.most);
         let transfer = Value::record([("amount", amount.into()), ("from", from.into()), ("to", to.into())]);

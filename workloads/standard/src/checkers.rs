@@ -2,8 +2,8 @@
 
 use duress_checker_api::Judge;
 
-/// Judges by their names, which must be those of [`duress_catalog::all`].
+/// The checkers with these names. Panics if a name is not in [`duress_catalog::all`].
 pub fn judged_by(names: &[&str]) -> Vec<Box<dyn Judge>> {
-    let judge = |name: &&str| duress_catalog::named(name).unwrap_or_else(|| panic!("there is no judge {name}"));
+    let judge = |name: &&str| duress_catalog::named(name).unwrap_or_else(|| panic!("there is no checker {name}"));
     names.iter().map(|name| Box::new(judge(name)) as Box<dyn Judge>).collect()
 }

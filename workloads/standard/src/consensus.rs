@@ -1,4 +1,4 @@
-//! Values are proposed, and everybody is to be told the same one.
+//! Proposals for consensus instances. All clients of an instance must learn the same value.
 
 use duress_checker_api::Judge;
 use duress_core::history::{Function, Op};
@@ -55,7 +55,7 @@ struct Proposals {
     values: u64,
 }
 
-/// What is decided about, and what was proposed for it last.
+/// A consensus instance and its latest proposal.
 struct Matter {
     name: SmolStr,
     last: u64,
@@ -73,7 +73,7 @@ impl Thing for Proposals {
         propose(matter)
     }
 
-    /// Every node of two or three is asked what was decided.
+    /// Reads the decision from up to three nodes.
     fn last(&self, matter: &Matter) -> Vec<Op> {
         vec![propose(matter); 3]
     }

@@ -164,7 +164,7 @@ fn is_behind(logs: &[Log], key: i64, next: i64) -> bool {
 }
 
 impl Kafka {
-    /// Counts a send to the log at `place` in `active`, replaces the log if it is full, and returns its key.
+    /// Counts a send to the log at `position` in `active`, replaces the log if it is full, and returns its key.
     fn key_for_send(&mut self, place: usize) -> i64 {
         let key = self.active[place];
         self.logs[key].sends += 1;

@@ -1,9 +1,8 @@
-//! Things that are asked about one at a time: registers, counters, queues, logs.
+//! A generator over independent objects, such as registers, counters, queues or logs.
 //!
-//! A fixed number of them is in use at any time. Each is retired after a bounded number of
-//! operations and replaced by a fresh one, so that the history of one stays short enough to be
-//! checked cheaply (linearizability is local: Herlihy & Wing, "Linearizability", 1990, section
-//! 3.1), while the contention stays as it is.
+//! A fixed number of objects is active. Each is replaced after a bounded number of operations, which keeps its history
+//! cheap to check at constant contention. This is sound because linearizability is local (Herlihy and Wing,
+//! "Linearizability", 1990, section 3.1).
 
 use std::time::Duration;
 
@@ -12,21 +11,21 @@ use duress_core::plugin::{Kind, Opts, Problem};
 use duress_core::seed::{Decision, Seed};
 use duress_workload_api::{FinalOp, Generator, Next, Size, Slot};
 
-/// What kind of thing, and what is done with one.
+/// The operations on one kind of object.
 pub(crate) trait Thing: Send {
-    /// One of them: its name, and what is remembered of it.
+    /// The generator's state for one object.
     type One: Send;
 
-    /// The one of this number, which nobody has used.
+    /// A new object with this number.
     fn fresh(&self, number: u64) -> Self::One;
 
-    /// What is asked of one next. `decide` gives another decision for each number from [`OWN`] on.
+    /// The next operation on an object. `decide` gives an independent decision for each key from [`OWN`] on.
     fn next(&self, one: &mut Self::One, decide: impl Fn(u64) -> Decision) -> Op;
 
-    /// An operation on one has ended.
+    /// Records a completion.
     fn learn(&self, _one: &mut Self::One, _completion: &Completion) {}
 
-    /// What is asked of one when everything is healed. What reads is asked of two nodes.
+    /// The object's operations in the final phase. Each read is sent to two nodes.
     fn last(&self, one: &Self::One) -> Vec<Op>;
 
     /// Whether a final operation that completed like this has to be repeated to see the rest of the object.
@@ -35,13 +34,13 @@ pub(crate) trait Thing: Send {
     }
 }
 
-/// What a decision is about; the last word of its key.
+/// The decision key that selects the object.
 const WHICH: u64 = 1;
-/// The first number that a [`Thing`] may use.
+/// The first decision key that a [`Thing`] may use.
 pub(crate) const OWN: u64 = 2;
 
-/// One is retired early after this many indeterminate operations: each stays concurrent with
-/// everything after it, which is what makes checking expensive.
+/// An object is retired early after this many indeterminate operations. Each stays concurrent with all later ones,
+/// which makes checking expensive.
 const MAX_INDETERMINATE: u32 = 12;
 
 /// The final phase starts with this many of the newest objects, which the last faults are most likely to have hit.
@@ -54,16 +53,16 @@ struct InUse<T> {
     indeterminate: u32,
 }
 
-/// Where a slot stands.
+/// The state of one slot.
 #[derive(Clone, Copy, Default)]
 struct Standing {
-    /// How many operations it has begun.
+    /// The number of operations invoked.
     begun: u64,
-    /// The place and number of what its last operation was about.
+    /// The index in `active` and the number of the object that the last operation used.
     about: (usize, u64),
 }
 
-/// The generator of operations on things of one kind.
+/// The generator for one kind of object.
 pub(crate) struct Keyed<T: Thing> {
     thing: T,
     ops_per_key: u32,
@@ -78,15 +77,15 @@ pub(crate) struct Keyed<T: Thing> {
 }
 
 impl<T: Thing> Keyed<T> {
-    /// A generator that uses `keys` things at a time, at least one.
+    /// A generator with `keys` active objects, at least one.
     pub(crate) fn new(thing: T, keys: usize, ops_per_key: u32, size: &Size, seed: Seed) -> Keyed<T> {
         let active = (0..keys.max(1) as u64).map(|number| fresh(&thing, number)).collect();
         let slots = vec![Standing::default(); size.concurrency];
         Keyed { thing, ops_per_key, seed, nodes: size.nodes, active, retired: Vec::new(), slots, repeated: 0 }
     }
 
-    /// The number of the next one tells its place and generation, so that one place's pace doesn't
-    /// rename the things of another.
+    /// Replaces an object. The new number depends only on the index and generation, so one index's pace does not rename
+    /// the objects of another.
     fn retire(&mut self, index: usize) {
         let number = self.active[index].number.saturating_add(self.active.len() as u64);
         let next = fresh(&self.thing, number);
@@ -124,7 +123,7 @@ impl<T: Thing> Generator for Keyed<T> {
             return;
         }
         self.thing.learn(&mut used.one, completion);
-        // An indeterminate read had no effect to wonder about.
+        // An indeterminate read has no effect, so it adds no checking cost.
         if completion.outcome == Outcome::Info && !completion.op.f.reads() {
             used.indeterminate += 1;
             if used.indeterminate >= MAX_INDETERMINATE {
@@ -165,7 +164,7 @@ fn spread(count: usize) -> impl Iterator<Item = usize> {
     (0..size).map(move |index| index.reverse_bits().checked_shr(shift).unwrap_or(0)).filter(move |index| *index < count)
 }
 
-/// Which of some weights a decision falls on: the first, if all are zero.
+/// Picks an index by weight, or 0 if all weights are zero.
 pub(crate) fn drawn(weights: &[u64], decision: Decision) -> usize {
     let mut left = decision.below(weights.iter().sum());
     for (at, weight) in weights.iter().enumerate() {
@@ -180,7 +179,7 @@ pub(crate) fn drawn(weights: &[u64], decision: Decision) -> usize {
 /// The option that says how often each kind of operation is chosen.
 pub(crate) const MIX: &str = "mix";
 
-/// Refuses a mix of nothing.
+/// Refuses a mix whose weights are all zero.
 pub(crate) fn check_mix(options: &Opts) -> Result<(), Problem> {
     if options.weights(MIX).iter().any(|weight| *weight > 0) {
         return Ok(());

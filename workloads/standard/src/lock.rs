@@ -1,14 +1,11 @@
 //! Locks with leases, and a resource that they protect.
 //!
-//! Each slot is a small state machine: it asks for a lock; while refused, it waits a little and
-//! asks again; once granted, it uses the resource again and again, renewing the lease when half
-//! of it is over, and gives the lock back after a while. Whoever is refused an access or a renewal
-//! takes the lock for lost and asks anew; after an indeterminate operation the slot's next process
-//! knows nothing of the lock and starts from scratch.
+//! Each slot acquires a lock, with backoff, accesses the resource repeatedly, renews the lease at half time, and
+//! finally releases it. After a failed access or renewal it considers the lock lost and starts again. So does the
+//! slot's new process after an indeterminate operation.
 //!
-//! Why a lease alone can't protect a resource, and why a fencing token can: C. Gray and
-//! D. Cheriton, "Leases", SOSP 1989, section 5 on clocks, and M. Kleppmann, "How to do distributed
-//! locking", 2016.
+//! On why leases need fencing tokens, see C. Gray and D. Cheriton, "Leases", SOSP 1989, section 5, and M. Kleppmann,
+//! "How to do distributed locking", 2016.
 
 use std::time::Duration;
 
@@ -22,16 +19,16 @@ use smol_str::{SmolStr, format_smolstr};
 
 use crate::model_check;
 
-/// What can be chosen.
+/// The options of the lock workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How many locks there are; at least one is.
+    /// The number of locks, at least one.
     pub locks: usize,
-    /// How long a grant is good for.
+    /// The lease duration of a grant.
     pub lease: Duration,
-    /// How long a renewal is good for.
+    /// The lease duration of a renewal.
     pub renewal: Duration,
-    /// How long a slot keeps a lock, renewals included, before it gives it back.
+    /// The time for which a slot holds a lock, including renewals.
     pub hold: Duration,
     /// How long the client works between its check of the lease and its write to the resource.
     /// Less than half the lease, or accesses overrun leases without any fault.
@@ -152,24 +149,24 @@ impl Workload for Plug {
     }
 }
 
-/// A refused slot waits at least this part of the lease, and at most twice as long.
+/// The backoff is the lease divided by this, times a random factor from 1 to 2.
 const RETRY_PART: u32 = 40;
 
-/// Where a slot stands.
+/// The lock state of a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
-    /// It has no lock, and asks for one from this time on.
+    /// The slot acquires a lock at `from` or later.
     Idle { from: Duration },
-    /// It holds a lock.
+    /// The slot holds a lock.
     Holding { lock: SmolStr, token: u64, renew: Duration, release: Duration },
-    /// Its operation in progress gives the lock back.
+    /// A release is pending.
     Releasing,
 }
 
-/// What is known of a slot.
+/// The state of one slot.
 #[derive(Clone, Debug)]
 struct Client {
-    /// Which process knows it.
+    /// The process that owns this state.
     process: Option<Process>,
     state: State,
     /// How many operations the slot has begun.
@@ -185,7 +182,7 @@ pub struct Lock {
     clients: Vec<Client>,
 }
 
-/// What a decision is about; the last word of its key.
+/// The last element of each decision's key.
 const WHICH: u64 = 1;
 const PAUSE: u64 = 2;
 
@@ -197,7 +194,7 @@ impl Lock {
         Lock { options, seed, clients: vec![client; slots] }
     }
 
-    /// When a slot that has no lock asks for one again.
+    /// The idle state with a random backoff.
     fn pause(&self, slot: usize, now: Duration) -> State {
         let least = (self.options.lease / RETRY_PART).max(Duration::from_millis(1));
         let decision = self.seed.decide(&[slot as u64, self.clients[slot].begun, PAUSE]);
@@ -214,7 +211,7 @@ impl Generator for Lock {
         let options = &self.options;
         let Some(client) = self.clients.get_mut(who.index) else { return Next::Done };
         if client.process.is_some_and(|process| process != who.process) {
-            // Another process than the one that got the lock must not use its token.
+            // A new process must not use its predecessor's token.
             client.state = State::Idle { from: now };
         }
         client.process = Some(who.process);
@@ -249,7 +246,7 @@ impl Generator for Lock {
         }
         let lost = self.pause(who.index, now);
         let client = &mut self.clients[who.index];
-        // The lease runs from some moment after the request was sent: from the sending is safe.
+        // Timing the lease from the invocation is conservative.
         let renew_at = client.invoked.saturating_add(self.options.lease / 2);
         let asked = LockOp::of(&completion.op);
         client.state = match (asked, completion.outcome, completion.result.as_u64(), completion.op.key_text()) {

@@ -2,10 +2,10 @@
 
 use smol_str::{SmolStr, format_smolstr};
 
-/// The thing that everything is about.
+/// The single key.
 pub(crate) const THING: &str = "x";
 
-/// A value that no other operation has: a letter, as long as there are some.
+/// A unique value for an operation: a letter, with a number after the first 26.
 pub(crate) fn letter(number: usize) -> SmolStr {
     let letter = char::from(b'a' + (number % 26) as u8);
     if number < 26 { format_smolstr!("{letter}") } else { format_smolstr!("{letter}{}", number / 26) }

@@ -61,24 +61,24 @@ impl Workload for Plug {
     }
 }
 
-/// Groups of registers, and what is asked of them.
+/// Generates transactions within groups of registers.
 pub(crate) struct Groups {
-    /// Registers of a group.
+    /// The number of registers per group.
     pub(crate) registers: u64,
     /// How many steps a transaction has at most.
     pub(crate) steps: u64,
-    /// How often it reads and writes.
+    /// The weights of reads and writes.
     pub(crate) mix: Vec<u64>,
-    /// What a step that writes is called.
+    /// The name of the writing micro-operation.
     pub(crate) write: &'static str,
     /// After this many writes, a register is only read.
     pub(crate) writes_per_key: Option<u64>,
 }
 
 pub(crate) struct Group {
-    /// Its first register; the others follow.
+    /// The first of the group's consecutive registers.
     first: u64,
-    /// Values given out; each is written once.
+    /// The last value generated. Values are unique.
     given: i64,
     /// The number of writes to each register.
     writes: Vec<u64>,

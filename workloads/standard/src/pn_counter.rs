@@ -1,4 +1,4 @@
-//! One counter that every node knows: it may lag behind, but in the end all must have the same sum.
+//! An eventually consistent counter. Reads may lag, but all nodes must converge on the sum.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ impl Generator for Sum {
 
     fn completed(&mut self, _who: Slot, _completion: &Completion, _now: Duration) {}
 
-    /// What every node makes of it.
+    /// Reads the counter on every node.
     fn finale(&self) -> Vec<FinalOp> {
         (0..self.nodes).map(|node| FinalOp { node, op: Op::new(Function::Read, Value::Nil) }).collect()
     }

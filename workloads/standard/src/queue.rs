@@ -1,7 +1,7 @@
-//! Queues: what is put in is taken out once, in the same order.
+//! FIFO queues with unique elements.
 //!
-//! Each element is put in once. At the end every queue is emptied, one element at a time: a removal of
-//! many at once, of which the answer is lost, would leave nothing to judge.
+//! The final phase drains each queue one element at a time, because a lost reply to a bulk removal would leave nothing
+//! to check.
 
 use duress_checker_api::Judge;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
@@ -67,9 +67,9 @@ struct Queues {
 
 struct Queue {
     name: SmolStr,
-    /// Elements given out.
+    /// The last element generated.
     given: i64,
-    /// How many elements may be in it.
+    /// An upper bound on the queue's length.
     left: u64,
 }
 

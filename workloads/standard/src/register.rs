@@ -23,14 +23,14 @@ pub struct Mix {
     pub cas: u32,
 }
 
-/// What can be chosen.
+/// The options of the register workload.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// Keys in use at a time; at least one is.
+    /// The number of active keys, at least one.
     pub keys: usize,
     /// Operations on a key before it is retired.
     pub ops_per_key: u32,
-    /// What keys are called: this and a number.
+    /// The prefix of key names, which a number follows.
     pub prefix: SmolStr,
     /// How often each kind of operation is chosen. If all weights are zero: reads only.
     pub mix: Mix,
@@ -62,7 +62,7 @@ static OPTIONS: &[Opt] = &[
     }),
 ];
 
-/// No key's name needs to begin with more than 16 characters.
+/// Whether the text is a valid key prefix.
 fn is_prefix(text: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     !text.is_empty() && text.len() <= 16 && text.chars().all(fits)
@@ -113,7 +113,7 @@ impl duress_core::plugin::Workload for Plug {
 
     fn functions(&self, options: &Opts) -> Vec<&'static str> {
         let Mix { write, cas, .. } = Options::of(options).mix;
-        // At the end there are reads in any case.
+        // The final phase always reads.
         [("read", 1), ("write", write), ("cas", cas)].iter().filter(|(_, w)| *w > 0).map(|(name, _)| *name).collect()
     }
 }
@@ -150,15 +150,15 @@ impl Workload for Plug {
     }
 }
 
-/// Registers, and what is done with them.
+/// Generates operations on registers.
 struct Registers(Options);
 
 /// A register in use.
 struct Register {
     name: SmolStr,
-    /// Values given out; each write or cas of a key carries another one.
+    /// The last value generated. Each write or cas of a key has a new one.
     values: i64,
-    /// What the key was last known to hold; compare-and-sets expect it.
+    /// The last known value, which compare-and-sets expect.
     last: Value,
 }
 

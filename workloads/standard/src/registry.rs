@@ -9,7 +9,7 @@ use crate::{
     register, set, set_removes, transactions, unique_ids,
 };
 
-/// Every workload. What is meant by no name comes first.
+/// All standard workloads. The first is the default.
 pub static ALL: &[&'static dyn Workload] = &[
     &register::Plug,
     &lock::Plug,
@@ -37,7 +37,7 @@ pub fn named(name: &str) -> Option<&'static dyn Workload> {
     ALL.iter().copied().find(|workload| workload.name() == name)
 }
 
-/// All workloads as the core knows them.
+/// The names and options of all workloads, for parsing scenarios.
 pub fn plugs() -> &'static [&'static dyn duress_core::plugin::Workload] {
     static PLUGS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> =
         LazyLock::new(|| ALL.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload).collect());

@@ -1,4 +1,4 @@
-//! Adds of unique elements to one set, and at the end what every node makes of it.
+//! Adds unique elements to one set, and finally reads it on every node.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Workload for Plug {
         self.judges_of(options, &Facts::default())
     }
 
-    /// Every target must end up with the same elements everywhere, once it had the time.
+    /// All replicas must converge on the same elements.
     fn judges_of(&self, _options: &Opts, facts: &Facts) -> Vec<Box<dyn Judge>> {
         let witnesses = usize::from(facts.nodes() - facts.asked());
         vec![Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses })]

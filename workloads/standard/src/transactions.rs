@@ -1,8 +1,8 @@
-//! Transactions that are judged by their isolation: on lists (`list-append`) or registers (`rw-register`) of
-//! a group, or such that two at a time tempt a target into a write skew (`write-skew`).
+//! Transactions that are checked for isolation: `list-append`, `rw-register`, and `write-skew`, which provokes that
+//! anomaly.
 //!
-//! `multi-register` asks for the same, but here the judge names the anomaly, and the level that is promised
-//! can be chosen. It needs no search, so groups may be large and live long.
+//! Unlike with `multi-register`, the checker names the anomaly and the level is configurable. It needs no search, so
+//! groups can be large and long-lived.
 
 use duress_checker_api::Judge;
 use duress_checker_api::isolation::{ISOLATION, Level};
@@ -16,7 +16,7 @@ use duress_workload_api::{Generator, Size, Workload};
 use crate::keyed::{Keyed, MIX, OWN, Thing, check_mix};
 use crate::multi_register::{Groups, step};
 
-/// What a target promises is what it is judged by.
+/// The level to check, which defaults to the target's guarantee.
 const PROMISED: Opt = ISOLATION.or("what the target promises; strict-serializable if it doesn't say", |draft| {
     Chosen::Name(draft.isolation().unwrap_or("strict-serializable"))
 });
@@ -53,13 +53,13 @@ static SKEWED: &[Opt] = &[
     PROMISED,
 ];
 
-/// One of these workloads.
+/// The transactional workloads.
 pub enum Plug {
     /// Reads of lists and appends.
     Lists,
     /// Reads and writes of registers.
     Registers,
-    /// Reads of a whole group and a write of one of it.
+    /// Reads of a whole group, followed by a write to one of its registers.
     Skewed,
 }
 

@@ -43,7 +43,7 @@ impl Workload for Plug {
     }
 }
 
-/// Everybody always asks the same.
+/// Repeats the one request.
 struct Ids;
 
 impl Generator for Ids {

@@ -1,4 +1,4 @@
-//! Whatever the history, if it can be read at all, every checker answers.
+//! Every checker returns a verdict for any well-formed history.
 
 use duress_checker_api::{Budget, Class, Judge, LockOp, RegisterOp, Run, Settings, Verdict, check_all};
 use duress_core::history::{
@@ -47,7 +47,7 @@ fn result() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// What may happen next; which process and what it completes is settled when put in order.
+/// A candidate event. `events` pairs the completions with invocations.
 #[derive(Clone, Debug)]
 enum Step {
     Begin(u64, Op),
@@ -139,7 +139,7 @@ proptest! {
             prop_assert_eq!(report.verdict == Verdict::Valid, report.class.is_none(), "{:?}", report);
             prop_assert!(report.summary.ends_with('.'), "{:?}", report);
         }
-        // The same again, whatever the threads do.
+        // Results do not depend on thread scheduling.
         prop_assert_eq!(check_all(&run, &checkers, &settings), results);
     }
 }

@@ -5,7 +5,7 @@ pub mod entries;
 
 use std::path::PathBuf;
 
-/// Plays every file of a corpus; how many there are.
+/// Runs every file of a corpus, and returns their number.
 fn play(corpus: &str, entry: fn(&[u8])) -> usize {
     let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus").join(corpus);
     let files = std::fs::read_dir(&directory).unwrap_or_else(|e| panic!("{}: {e}", directory.display()));
@@ -28,7 +28,7 @@ fn every_reader_survives_its_corpus() {
     assert!(play("own", entries::own) >= 4);
 }
 
-/// Each model is also tried on what the readers found worth keeping.
+/// The models also run on the readers' corpora.
 #[test]
 fn every_model_survives_the_corpus() {
     assert!(play("models", entries::models) >= 12);

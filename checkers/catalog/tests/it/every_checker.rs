@@ -1,4 +1,4 @@
-//! What is true of every judge.
+//! Properties of every checker.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use duress_core::seed::Seed;
 use duress_formats::{Format, Imported, Options, read, write};
 use duress_synth::Request;
 
-/// Judges that look at any operations, by what they are for.
+/// Checkers that accept any operation.
 const ANY: [&str; 6] = ["split-brain", "stats", "service-level", "faults-proven", "node-ends", "exceptions"];
 
 #[test]
@@ -76,8 +76,7 @@ fn live_runs_are_told_by_host_node_and_time() {
     assert_eq!(rich.core, [0, 1, 2]);
 }
 
-/// A generated history as a run of ours gives the verdict that its file gives, by every model, in
-/// every format that says all of it.
+/// Under every model, a generated history has the same verdict as a run, as EDN and as JSON.
 #[test]
 fn a_run_and_its_file_get_the_same_verdict() {
     let mut invalid = 0;

@@ -1,4 +1,4 @@
-//! Reports put together.
+//! The combination of reports into one verdict.
 
 use duress_checker_api::{Class, Judge, Report, Results, Run, Settings, Verdict, check_all};
 use duress_checker_fixtures::parse;
@@ -13,7 +13,7 @@ impl Judge for Fixed {
         "fixed"
     }
     fn about(&self) -> &'static str {
-        "says what it is told to"
+        "returns a fixed report"
     }
     fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
         self.0.clone()
@@ -87,7 +87,7 @@ fn a_run_that_was_cut_short_is_never_valid() {
     assert_eq!(found(&events, false, &valid), (Verdict::Valid, None));
     assert_eq!(found(&events, true, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));
     assert_eq!(found(&interrupted, false, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));
-    // What was broken by then stays broken.
+    // A violation stands even if the run was interrupted.
     assert_eq!(found(&interrupted, false, &invalid), (Verdict::Invalid, Some(Class::Bug)));
 }
 
@@ -103,6 +103,6 @@ fn a_run_whose_target_did_not_come_back_is_never_valid() {
     assert_eq!(found(main), away, "not every node answered again");
     assert_eq!(found(&format!("{main}phase final : 20")), (Verdict::Valid, None), "there was nothing to ask");
     let last = "phase final : 20\n2 c1/n1 read x : 21 22 info timeout\n3 c1/n2 read x : 21 25";
-    assert_eq!(found(&format!("{main}{last} info timeout")), away, "nobody answered the last questions");
+    assert_eq!(found(&format!("{main}{last} info timeout")), away, "no final read succeeded");
     assert_eq!(found(&format!("{main}{last} ok 1")), (Verdict::Valid, None));
 }

@@ -39,10 +39,10 @@ impl Sample for Containers {
     }
 
     fn draw(&self, draws: &Draws, _: u64, _: u32, state: &Container) -> ContainerOp {
-        // As many go in as come out, and not too many are inside.
+        // Balance insertions and removals, and bound the size.
         let inserts = if state.items().len() > 1_000 { 4 } else { 8 };
         if draws.below(1, 16) < inserts {
-            // In no order, so that the smallest isn't always the first.
+            // Randomize priorities, so that they differ from the insertion order.
             let ordered = self.0 == containers::Discipline::Priority && draws.unique();
             let spread = if ordered { draws.below(2, 1 << 20) as i64 } else { 0 };
             let unique = spread << 20 | draws.value() & 0xf_ffff;

@@ -43,7 +43,7 @@ impl Sample for Locks {
 
     fn draw(&self, draws: &Draws, process: u64, held: u32, _: &Lock) -> LockOp {
         let again = self.0 == locks::Discipline::Reentrant && held < 3 && draws.below(1, 3) == 0;
-        // Who holds nothing tries to release now and then, and is refused.
+        // A process without the lock occasionally tries to release it, which fails.
         let blunders = self.0 != locks::Discipline::Anyone && held == 0 && draws.below(2, 16) == 0;
         if (held > 0 && !again) || blunders { LockOp::Release(process) } else { LockOp::Acquire(process) }
     }
@@ -68,7 +68,7 @@ impl Sample for Locks {
         if matches!(op, LockOp::Acquire(_)) { 1 } else { -1 }
     }
 
-    /// A lock granted to one who doesn't know would be held for ever.
+    /// An indeterminate acquisition must not take effect, or the lock would never be released.
     fn forced(&self, op: &LockOp) -> Option<bool> {
         Some(matches!(op, LockOp::Release(_)))
     }
@@ -86,7 +86,7 @@ impl Sample for Locks {
             "double-grant" => {
                 state.holder().filter(|holder| *holder != process)?;
                 Some(match (self.0, state.last_token()) {
-                    // It holds it after that, with a token of its own.
+                    // The process becomes the holder, with a new token.
                     (locks::Discipline::Fenced, Some(last)) => {
                         *state = Lock::after(self.0, process, last + 1);
                         LockRet::Token(last + 1)

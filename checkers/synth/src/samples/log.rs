@@ -36,7 +36,7 @@ impl Sample for Logs {
         let length = state.0.len() as u64;
         match draws.below(1, 8) {
             0..=2 => LogOp::Append(draws.value() as u32),
-            // The longer it is, the rarer it is read as a whole.
+            // Full reads become rarer as the log grows.
             3 | 4 if draws.below(2, length.max(1)) < READ_WHOLE as u64 => LogOp::Read,
             _ => LogOp::Get(draws.below(3, length + 1)),
         }

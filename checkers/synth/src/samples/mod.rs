@@ -1,4 +1,4 @@
-//! What clients ask of each model's object, and how it can go wrong.
+//! The operations and anomalies of each model.
 
 mod containers;
 mod counter;

@@ -51,7 +51,7 @@ impl Sample for Registers {
         }
     }
 
-    /// A cas whose register has changed meanwhile waits, and is given up at last.
+    /// A cas that no longer matches blocks, and eventually fails.
     fn waits(&self, ret: &RegisterRet<u32>) -> bool {
         *ret == RegisterRet::Mismatch
     }

@@ -12,7 +12,7 @@ use crate::proof::{self, Ops};
 
 pub(super) struct Sets;
 
-/// Sets larger than this are not read as a whole, nor those of so many operations.
+/// Full reads are limited to sets below this size, in histories of at most `SMALL` operations.
 pub(super) const READ_WHOLE: usize = 64;
 const SMALL: u32 = 10_000;
 

@@ -169,7 +169,7 @@ fn warn_of_nondeterminism(engine: &Engine, stats: &Hunted) {
     }
 }
 
-/// Whether a hunt is over with this.
+/// Whether these results end the hunt.
 fn is_enough(hunted: &Hunted, how: &Options) -> bool {
     hunted.broken.is_some() || (!hunted.findings.is_empty() && !how.keep_going)
 }

@@ -179,13 +179,13 @@ impl Finding {
         lines.join("\n  ")
     }
 
-    /// The finding as a judge's report on its run.
+    /// The finding as a checker's report.
     pub fn report(&self, run: Option<&Run<'_>>) -> Report {
         let violation = &self.shrunk.violation;
         let mut report = Report::invalid(self.property.name(), violation.summary.clone());
         report.class = Some(self.class());
         report.explanation = violation.explanation.clone();
-        // Only of the run that is shown.
+        // The indexes are valid only for the finding's own run.
         if let Some(run) = run.filter(|run| std::ptr::eq(run.events, &self.shrunk.run.events[..])) {
             let place = |invoked: &usize| run.spans.iter().position(|span| span.invoked == *invoked);
             report.core = violation.core.iter().filter_map(place).collect();
@@ -213,7 +213,7 @@ fn unshrunk(case: duress_hunt::Case, found: &Found) -> Shrunk {
     Shrunk { case, violation, run, before: size, after: size, tried: 0, complete: false, took: Duration::ZERO }
 }
 
-/// A case's size in words.
+/// Describes the size of a case.
 fn size(size: &Size) -> String {
     let count = |number: u64, what: &str| {
         let s = if number == 1 { "" } else { "s" };
@@ -230,7 +230,7 @@ fn size(size: &Size) -> String {
     )
 }
 
-/// `n1 -> n2: 4, 7-9`.
+/// Formats the randomized messages, as in `n1 -> n2: 4, 7-9`.
 fn chance(
     links: &BTreeMap<(duress_core::history::Host, duress_core::history::Host), Vec<std::ops::RangeInclusive<u64>>>,
 ) -> String {

@@ -1,7 +1,6 @@
-//! Seeds that have found something, kept in the user's repository: `duress-seeds/<scenario>.txt`.
+//! Regression seeds, stored in the user's repository as `duress-seeds/<scenario>.txt`.
 //!
-//! A hunt tries them first: until they are fixed they fail at once, and from then on they are regressions. The
-//! files are made for merging: a line for each seed, in order, nothing else ever changes.
+//! A hunt runs these seeds first. The file has one sorted line per seed, so that it merges cleanly.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use duress_hunt::{Options, Property};
 
 use crate::files;
 
-/// No more seeds of a file are tried.
+/// The maximum number of seeds that are read from a file.
 const MOST: usize = 10_000;
 
 const HEAD: &str = "# Seeds that have found something: `duress hunt` tries them first. A line each: seed, what was violated, version.\n";
@@ -31,7 +30,7 @@ impl Store {
             let (seed, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
             Some((seed.parse().ok()?, rest.trim().to_owned()))
         };
-        // What a merge has left is passed over: markers are no seeds.
+        // Lines without a seed, such as merge markers, are skipped.
         Store { file, known: text.lines().filter_map(line).take(MOST).collect() }
     }
 
@@ -40,12 +39,12 @@ impl Store {
         self.known.keys().copied()
     }
 
-    /// Where they are kept.
+    /// The path of the file.
     pub(super) fn file(&self) -> &Path {
         &self.file
     }
 
-    /// Adds what a hunt has found, and says whether anything is new.
+    /// Adds failing seeds, and returns whether any was new.
     pub(super) fn add(&mut self, failing: &[(u64, &Property)]) -> std::io::Result<bool> {
         let before = self.known.len();
         for (seed, property) in failing {
@@ -60,7 +59,7 @@ impl Store {
     }
 }
 
-/// How to try one seed.
+/// The options for running a single seed.
 pub(super) fn only(seed: u64, how: &Options) -> Options {
     Options { runs: Some(1), jobs: 1, base: seed, ..how.clone() }
 }

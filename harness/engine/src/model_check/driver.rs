@@ -58,7 +58,7 @@ impl ModelCheck {
     }
 }
 
-/// The scenario's workload in miniature.
+/// The model checker's version of the scenario's workload.
 fn small(engine: &Engine, scenario: &Scenario) -> Result<Small, Failure> {
     let name = scenario.workload.kind();
     if let Some(bug) = scenario.target.bug()
@@ -75,7 +75,7 @@ fn small(engine: &Engine, scenario: &Scenario) -> Result<Small, Failure> {
     })
 }
 
-/// What exploring a tiny cluster has shown.
+/// The result of [`check_small_cluster`].
 pub struct Proof {
     /// Whether there is a counterexample.
     pub broken: bool,
@@ -83,14 +83,14 @@ pub struct Proof {
     pub words: String,
 }
 
-/// Explores every state of the scenario's target with as few nodes and operations as tell something, for so long.
-/// `None` if it can't be explored, or not to its end in that time: then nothing follows.
+/// Model-checks the target with at most three nodes and two operations. `None` if the target is unsupported, or the
+/// search does not finish within `time`.
 pub fn tiny(engine: &Engine, scenario: &Scenario, time: Duration) -> Option<Proof> {
     let small = small(engine, scenario).ok()?;
     let kit = engine.target_of(scenario).ok()?.machines()?;
     let began = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    // Its own size, if that is small; else the smallest that there can be.
+    // Start with the scenario's own size if it is small enough, then try smaller clusters.
     let own = scenario.target.nodes();
     let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
     let sizes = Some(scenario.target.clone()).filter(|_| own <= 3).into_iter().chain(fewer);

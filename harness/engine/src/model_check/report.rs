@@ -23,7 +23,7 @@ pub struct ModelCheckReport {
 pub(super) fn verdict(outcome: &Outcome) -> Verdict {
     match outcome {
         Outcome { counterexample: Some(_), .. } => Verdict::Invalid,
-        // A cluster that never does its work keeps every promise.
+        // Safety holds vacuously if no operation ever succeeds.
         outcome if outcome.complete() && outcome.never_seen.is_empty() => Verdict::Valid,
         _ => Verdict::Unknown,
     }

@@ -8,12 +8,12 @@ use duress_runtime::client_host::{Command, Completion};
 use duress_target_api::{Asker, Ended, NodeId};
 use smol_str::SmolStr;
 
-/// The arguments for this same program that make it one of its own processes.
+/// The arguments that start this executable in one of its internal roles.
 pub(super) fn arguments(command: &str, config: String) -> Vec<OsString> {
     vec![command.into(), "--config".into(), config.into(), "--control-fd".into(), "3".into()]
 }
 
-/// A control message as bytes. Ours are plain data of bounded size, which postcard always takes.
+/// Encodes a control message.
 pub(super) fn payload(message: &impl serde::Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("plain data can be encoded")
 }
@@ -22,18 +22,18 @@ pub(super) fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, 
     postcard::from_bytes(frame).map_err(|e| TargetError(format!("a control frame of {} bytes: {e}", frame.len())))
 }
 
-/// What has a client host carry out an operation; the same whatever it asks.
+/// The frame that makes a client host invoke an operation.
 pub(super) fn invoke(call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
     let who = Asker { client: process.0, sequence };
     payload(&Command::Perform { call, who, op: op.clone(), first: NodeId(first as u16) })
 }
 
-/// What tells a client host how the resource answered.
+/// The frame that gives a client host the protected resource's response.
 pub(super) fn resource_answer(call: u64, refused: Option<&str>) -> Vec<u8> {
     payload(&Command::ResourceAnswer { call, refused: refused.map(SmolStr::from) })
 }
 
-/// What a client host says.
+/// Decodes a frame from a client host.
 pub(super) fn client_report(frame: &[u8]) -> Result<ClientReport, TargetError> {
     let by_itself = |call, error: Option<SmolStr>| ClientReport::Done {
         call,

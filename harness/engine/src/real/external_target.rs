@@ -1,4 +1,4 @@
-//! Clusters of programs as targets of the real world: each node with an attendant that speaks for it.
+//! Adapts external programs to a real run. Each node has a monitor process that reports for it.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub(super) struct Programs {
     kit: &'static dyn AsPrograms,
     options: Opts,
     names: Vec<Host>,
-    /// Clients ask the first so many.
+    /// The number of serving nodes, which come first.
     asked: usize,
     sticky: bool,
     workload: &'static str,
@@ -44,7 +44,7 @@ impl Programs {
         self.names.iter().cloned().zip(addresses.iter().copied()).collect()
     }
 
-    /// Arguments for this same program: for which target, and what it needs to know.
+    /// The arguments for an internal subcommand, with the target's name and a configuration.
     fn ours(&self, command: &str, config: &serde_json::Value) -> Vec<std::ffi::OsString> {
         arguments(command, serde_json::json!([self.kind, config]).to_string())
     }
@@ -94,7 +94,7 @@ impl Target for Programs {
         }))
     }
 
-    /// Nobody here ever asks for that, so nobody is told.
+    /// External programs never request fencing.
     fn fenced(&self, _node: usize) -> Vec<u8> {
         Vec::new()
     }

@@ -13,26 +13,26 @@ use duress_scenario::Scenario;
 
 use crate::{Engine, Failure, Interrupt, Interruption, Judged, RunDir, check, exit};
 
-/// How a run is carried out, apart from its scenario.
+/// The options of a real run that are not part of its scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct How<'h> {
-    /// Show nothing while it goes on.
+    /// Whether to suppress progress output.
     pub quiet: bool,
-    /// End the main phase when a violation shows.
+    /// Whether to end the main phase at the first violation.
     pub stop_on_violation: bool,
-    /// Capture every frame.
+    /// Whether to capture all frames.
     pub pcap: bool,
-    /// The socket on which the cluster listens to whoever keeps it, until it is told to end.
+    /// The control socket of a long-running cluster.
     pub hand: Option<&'h Path>,
 }
 
 impl How<'_> {
-    /// To its end, without a word.
+    /// A run to completion without progress output.
     pub const QUIET: How<'static> = How { quiet: true, stop_on_violation: false, pcap: false, hand: None };
 }
 
-/// Carries out the run of a directory that holds its scenario, and judges it; `show` sees the
-/// judgement even if the run was not carried out to its end.
+/// Executes and checks the run whose scenario is stored in `directory`. `show` receives the results even if the run
+/// failed.
 pub fn carry_out(
     engine: &Engine,
     backend: &dyn Backend,
@@ -47,25 +47,25 @@ pub fn carry_out(
         let log = directory.log();
         return Err(Failure::Usage(format!("the scenario is misconfigured; the reason is in {}", log.display())));
     }
-    // A run that could not be carried out is judged all the same, for whoever looks into it.
+    // Check a failed run too, to help with diagnosis.
     let mut judged = check::judge(engine, directory, scenario);
-    // The first is how whoever keeps a cluster ends it.
+    // The first stop request is the normal end of a long-running cluster.
     let interrupted = stops.over() > u32::from(how.hand.is_some());
     if let Ok(judged) = &mut judged {
         judged.interrupted = interrupted;
         if !status.success() && !interrupted && judged.results.verdict == Verdict::Unknown {
-            // That nobody was served is not the target's fault then.
+            // The harness failed, so the unavailability is not the target's fault.
             judged.results.class = Some(Class::Infrastructure);
             check::store(engine, directory, &judged.results);
         }
         show(judged);
     }
-    // Whoever kills a run knows why it could not be carried out.
+    // A controller that the user killed is not an infrastructure failure.
     if !status.success() && interrupted {
         return judged.map_err(|e| Failure::Interrupted(format!("the run was interrupted, and nothing is known: {e}")));
     }
     if !status.success() {
-        // On a full disk the log is empty; why the harness ended it has said itself.
+        // On a full disk the log is empty, and the controller has printed the error itself.
         let log = directory.log();
         let told = match std::fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
             true => format!("its log is {}", log.display()),
@@ -78,7 +78,7 @@ pub fn carry_out(
     judged
 }
 
-/// Runs the harness where the back end has hosts, to its end.
+/// Starts the controller in the backend's sandbox, and waits for it.
 fn inside(
     engine: &Engine,
     backend: &dyn Backend,
@@ -99,27 +99,27 @@ fn inside(
     if how.quiet || !std::io::stderr().is_terminal() {
         args.push("--quiet".into());
     }
-    let inside = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
-    let stops = Arc::new(Stops { controller: inside, count: 0.into(), judging: false.into(), over: false.into() });
+    let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
+    let stops = Arc::new(Stops { controller, count: 0.into(), judging: false.into(), over: false.into() });
     engine.frontend().run_started(directory, stops.clone())?;
     let status = stops.controller.wait().map_err(|e| Failure::infrastructure("can't wait for the harness", e))?;
     stops.judging.store(true, Ordering::SeqCst);
     Ok((status, stops))
 }
 
-/// What signals have asked of a run.
+/// The stop requests of one run.
 struct Stops {
     controller: Box<dyn Inside>,
-    /// How many there were before it was over.
+    /// The number of requests while the cluster was up.
     count: AtomicU32,
-    /// The cluster is gone, and what it did is being judged.
+    /// Whether the cluster is down and its history is being checked.
     judging: AtomicBool,
-    /// Everything is over; another run may follow, with stops of its own.
+    /// Whether the run has finished. A later run has its own instance.
     over: AtomicBool,
 }
 
 impl Stops {
-    /// Everything is over. Says how often the run was asked to stop.
+    /// Marks the run as finished, and returns the number of stop requests.
     fn over(&self) -> u32 {
         self.over.store(true, Ordering::SeqCst);
         self.count.load(Ordering::SeqCst)

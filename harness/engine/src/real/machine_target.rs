@@ -1,5 +1,4 @@
-//! Clusters of machines as targets of the real world: what goes over their control channels, in the
-//! words of a history. The same whatever the machines are.
+//! Adapts state machines to a real run, by translating their control messages to history events.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -35,7 +34,7 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    /// The target of a scenario; what is drawn at random about it is drawn from `seed`.
+    /// The target of a scenario. Its random settings derive from `seed`.
     pub(super) fn new(engine: &Engine, scenario: &Scenario, seed: Seed, policy: Policy) -> Result<Machines, Failure> {
         let target = &scenario.target;
         let machines = engine.target_of(scenario)?.machines();
@@ -84,7 +83,7 @@ impl Target for Machines {
             "node",
             &NodeConfig {
                 id: NodeId(node as u16),
-                // Its addresses may change.
+                // Identify the cluster by name, because its addresses may change.
                 cluster: Some(self.target.to_string()),
                 http: http_peers[node],
                 peers,

@@ -11,7 +11,7 @@ use duress_linearizability::engine::online::{Online, State};
 use duress_run::Onlooker;
 use duress_scenario::Scenario;
 
-/// One for a scenario's workload, if there is one.
+/// The online checker for a scenario's workload, if it has one.
 pub fn of(scenario: &Scenario) -> Option<Onlooker> {
     let options = &scenario.workload.options;
     match scenario.workload.kind() {
@@ -24,11 +24,10 @@ pub fn of(scenario: &Scenario) -> Option<Onlooker> {
     }
 }
 
-/// How much following one event may cost. A register that needs more is not followed any more;
-/// the whole history is judged afterwards all the same.
+/// The budget per event. A register that exceeds it is dropped from online checking; the final check still covers it.
 const BUDGET: Budget = Budget { time: std::time::Duration::from_millis(200), memory_bytes: 64 << 20 };
 
-/// One that has seen enough when a register's operations can't be ordered.
+/// A checker that fires when a register's history is not linearizable.
 fn registers() -> Onlooker {
     let mut keys: BTreeMap<Option<Value>, u32> = BTreeMap::new();
     let mut values = BTreeMap::from([(Value::Nil, 0)]);
@@ -69,13 +68,13 @@ fn registers() -> Onlooker {
     })
 }
 
-/// One that has seen enough when transactions violate a level. What is wrong with the beginning of a history
-/// is wrong with all of it, so the beginning is judged again whenever it has grown by an eighth: all of that
-/// together costs no more than nine times judging the whole.
+/// A checker that fires when transactions violate an isolation level. A violation in a prefix is one of the whole
+/// history, so the prefix is checked again whenever it has grown by an eighth. In total this costs at most nine checks
+/// of the whole history.
 fn transactions(kind: Kind, level: Level) -> Onlooker {
-    /// Fewer than so many new ones are not worth a look.
+    /// The minimum number of new transactions between checks.
     const FEWEST: usize = 32;
-    /// A look that takes longer is given up; what comes later may be told sooner.
+    /// The time limit of one check. A later check may still find a violation quickly.
     const LONGEST: Duration = Duration::from_secs(1);
     let mut events: Vec<Event> = Vec::new();
     let (mut ended, mut next) = (0, FEWEST);
@@ -105,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// What an onlooker says to each of a writer's and a reader's steps, one after the other.
+    /// The checker's result after each event of a write followed by a read.
     fn says(read: Value) -> Vec<bool> {
         let (write, read_it) = (RegisterOp::Write(Value::Int(1)).on("x"), RegisterOp::Read.on("x"));
         let mut look = registers();
@@ -121,8 +120,8 @@ mod tests {
         said
     }
 
-    /// After how many of a hundred increasing appends to a list, each of which reads it first, enough is seen.
-    /// From `lost` on, every other one reads what the one before it had read.
+    /// The index at which the checker fires, over a hundred read-and-append transactions. After `lost`, every second
+    /// transaction has a stale read.
     fn ends(lost: i64) -> Option<i64> {
         let mut look = transactions(Kind::ListAppend, Level::SnapshotIsolation);
         let list = |length: i64| Value::Vector((0..length).map(Value::Int).collect());

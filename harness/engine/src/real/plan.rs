@@ -23,7 +23,7 @@ pub(super) struct Assembled {
     pub(super) generator: Box<dyn Generator>,
 }
 
-/// Where a scenario's nodes are wanted, with the images that they can't do without.
+/// The placement of a scenario's nodes, with their required images.
 pub(super) fn places(engine: &Engine, scenario: &Scenario) -> Result<Places, Failure> {
     let mut places = scenario.hosts.clone();
     if let Some(programs) = engine.target_of(scenario)?.programs() {
@@ -38,7 +38,7 @@ pub(super) fn places(engine: &Engine, scenario: &Scenario) -> Result<Places, Fai
 pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -> Result<Assembled, Failure> {
     let seed = Seed(scenario.seed.ok_or_else(|| Failure::Usage("the stored scenario has no seed".into()))?);
     let policy = policy(scenario);
-    // What both worlds are asked for is worked out in one place.
+    // Share the simulator's plan, so that both executors get the same parameters.
     let mut course = Case::of(scenario).plan(policy.timeout).course;
     if scenario.workload.ops().is_none() {
         course.min_time = course.time;
@@ -75,8 +75,7 @@ fn self_test(engine: &Engine, scenario: &Scenario) -> Result<Option<SelfTest>, F
     Ok(applies.then_some(SelfTest { cas, any_key: facts.probe == "write" }))
 }
 
-/// Kinds of faults, with commas between them, that a run is to claim without carrying them out. Our
-/// own tests set this, to see that the evidence finds it out.
+/// The fault kinds that are recorded but not injected. Tests use this to show that verification detects it.
 fn sabotage() -> Vec<smol_str::SmolStr> {
     let kinds = std::env::var("DURESS_TEST_SABOTAGE").unwrap_or_default();
     kinds.split(',').filter(|kind| !kind.is_empty()).map(Into::into).collect()

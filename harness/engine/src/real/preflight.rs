@@ -8,17 +8,16 @@ use duress_scenario::Scenario;
 use super::plan;
 use crate::{Engine, Failure, assemble};
 
-/// The back end of a world that is no simulator.
+/// The backend that `--world` names.
 pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Failure> {
     engine.backend(world).ok_or_else(|| Failure::Usage(format!("{world} is no world of real processes")))
 }
 
-/// No cluster of real processes has more nodes. Every host is heard from every other one before anything begins, and where
-/// there are forty some of that is lost.
+/// The maximum size of a real cluster. All pairs of hosts are probed at start-up, and at about forty hosts probes get
+/// lost.
 const MOST_NODES: u16 = 32;
 
-/// Whether a back end has what the scenario's faults need. They are never left out, so it is said
-/// before anything begins.
+/// Refuses a scenario whose faults the backend or the target does not support. Faults are never silently skipped.
 pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
     let nodes = scenario.target.nodes();
     if nodes > MOST_NODES {

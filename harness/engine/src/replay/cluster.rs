@@ -53,7 +53,7 @@ pub fn repeat(
                 tally.interrupted = judged.interrupted;
                 tally.count(property, &judged.results)
             }
-            // One run that can't be carried out doesn't undo the others.
+            // One failed run does not invalidate the others.
             Err(Failure::Infrastructure(why)) if times > 1 => {
                 tally.failed += 1;
                 format!("not carried out: {why}")
@@ -69,8 +69,7 @@ pub fn repeat(
 }
 
 impl Tally {
-    /// What all runs together say. Those that were not carried out because somebody interrupted the replay
-    /// would have said something, too.
+    /// The overall verdict. An interrupted replay is never valid.
     pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
         match self {
             Tally { failed, .. } if *failed == times => {
@@ -82,7 +81,7 @@ impl Tally {
         }
     }
 
-    /// Counts a run, and says what it showed.
+    /// Counts a run, and returns its summary.
     fn count(&mut self, property: &Property, results: &Results) -> String {
         let invalid: Vec<&str> = results
             .reports
@@ -133,9 +132,8 @@ impl Tally {
     }
 }
 
-/// The scenario that asks a real cluster for the same faults, under as much load as goes: the few
-/// operations that are left in the simulator would seldom hit the moment in reality. All times
-/// are stretched, and who led or held a lock in the simulator is named by that part.
+/// A scenario with the repro's faults under maximum load, because the few shrunk operations would rarely hit the race
+/// on real processes. Times are multiplied by `stretch`, and leaders and lock holders are selected by role.
 pub fn stretched(engine: &Engine, repro: &Repro, source: Source, stretch: u32) -> Scenario {
     let run = simulator(engine).simulate(&repro.case);
     if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != Source::StoredRun) {
@@ -168,8 +166,8 @@ pub fn stretched(engine: &Engine, repro: &Repro, source: Source, stretch: u32) -
     scenario
 }
 
-/// A fault of one host that led, or that was using what a lock protects, hits whoever does so: in
-/// reality it may be another one.
+/// Retargets a fault on the leader or on a lock holder to that role, because a different host may have it in a real
+/// run.
 fn by_part(fault: &Fault, number: u64, events: &[Event]) -> Fault {
     let Fault::Hosts { who: Selector::Names(names), harm } = fault else { return fault.clone() };
     let [name] = &names[..] else { return fault.clone() };

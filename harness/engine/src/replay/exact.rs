@@ -102,7 +102,7 @@ fn simulate(
             .iter()
             .filter_map(|event| Some(Step { at: event.time, what: What::Noted(counterexample::noted(event)?) }));
         steps.extend(noted);
-        // Stable: at the same moment, what happened inside comes before what the history says of it.
+        // The sort is stable, so internal steps precede history events of the same instant.
         steps.sort_by_key(|step| step.at);
     }
     Ok((run, steps))

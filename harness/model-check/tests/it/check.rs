@@ -1,5 +1,5 @@
-//! Correct configurations are clean, unsafe ones and planted bugs are not, and each takes as many
-//! states or steps as it always did: a change of a protocol shows here, and must be looked at.
+//! Correct configurations pass, and unsafe ones and planted bugs fail. State and step counts are pinned, so that
+//! protocol changes are noticed.
 
 use duress_kv::bugs::Bug;
 use duress_kv::config::Config;
@@ -47,7 +47,7 @@ fn check(config: Config, bounds: Bounds, threads: usize) -> Outcome {
     duress_model_check::check(explored(config), register(), bounds, &Search::on(threads), &mut |_| {})
 }
 
-/// Explored to the end, nothing was found, and everything that should happen did.
+/// Asserts a complete, non-vacuous exploration without a violation.
 #[track_caller]
 fn clean(config: Config, bounds: Bounds, states: usize) {
     let outcome = check(config, bounds, 2);
@@ -55,7 +55,7 @@ fn clean(config: Config, bounds: Bounds, states: usize) {
     assert_eq!(outcome.unique_states, states, "{outcome}");
 }
 
-/// Clients see something that no order of operations explains, after so many steps at least.
+/// Asserts a linearizability violation whose shortest path has `steps` steps.
 #[track_caller]
 fn broken(config: Config, bounds: Bounds, steps: usize) -> Outcome {
     let outcome = check(config, bounds, 1);
@@ -103,7 +103,7 @@ fn quorums_are_clean() {
     clean(Config::Quorum(repairing), bounds(3, 0, 0), 858);
 }
 
-/// With clients that ask again, the modes that promise it apply a request once.
+/// The exactly-once modes apply a retried request once.
 #[test]
 fn requests_asked_again_are_applied_once() {
     let seeing_it_twice =
@@ -169,7 +169,6 @@ fn planted_bugs_are_found() {
     broken(fenced, bounds(2, 2, 0), 5);
 }
 
-/// Bounds that cut the exploration short are told, never taken for a proof.
 #[test]
 fn giving_up_is_not_completing() {
     let outcome = check(paxos(3), Bounds { max_steps: 2_000, ..bounds(2, 1, 1) }, 1);
@@ -177,7 +176,7 @@ fn giving_up_is_not_completing() {
     assert!(outcome.to_string().contains("not exhaustive up to"), "{outcome}");
 }
 
-/// So are bounds of the search itself; and whoever watches sees it grow.
+/// Also checks that progress is reported.
 #[test]
 fn a_search_that_is_cut_short_says_by_what() {
     let wide = || bounds(3, 2, 1);
@@ -193,7 +192,7 @@ fn a_search_that_is_cut_short_says_by_what() {
     assert_eq!(outcome.stopped, Some(Stopped::Time), "{outcome}");
 }
 
-/// Without time-outs nobody takes over from nobody: such a proof says that it is empty.
+/// No leader can be elected within these bounds, so the result is reported as vacuous.
 #[test]
 fn what_never_happens_is_told() {
     let outcome = check(paxos(2), Bounds { terms: 0, warm: false, ..bounds(1, 0, 0) }, 1);

@@ -1,4 +1,4 @@
-//! The explorer answers.
+//! The explorer's HTTP server.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -33,7 +33,7 @@ fn an_address_in_use_is_an_error() {
     assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
 }
 
-/// Asks as soon as somebody listens, for ten seconds at most.
+/// Sends a GET request, retrying for up to ten seconds until the server listens.
 fn get(addr: SocketAddr, path: &str) -> String {
     let start = Instant::now();
     loop {
@@ -45,7 +45,7 @@ fn get(addr: SocketAddr, path: &str) -> String {
                 stream.read_to_string(&mut answer).unwrap();
                 return answer;
             }
-            Err(error) if start.elapsed() > Duration::from_secs(10) => panic!("nobody listens at {addr}: {error}"),
+            Err(error) if start.elapsed() > Duration::from_secs(10) => panic!("no server at {addr}: {error}"),
             Err(_) => std::thread::yield_now(),
         }
     }

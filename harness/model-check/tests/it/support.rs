@@ -1,4 +1,4 @@
-//! The bundled service's machines, and the register that is asked of them.
+//! The bundled machines and the register workload, for the model checker.
 
 use duress_core::plugin::{Facts, Group};
 use duress_kv::config::Config;

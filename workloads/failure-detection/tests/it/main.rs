@@ -1,4 +1,4 @@
-//! What the judge says of answers about n2, which is dead from 1 s to 3 s.
+//! Tests of the checker, with a fault on n2 from 1 s to 3 s.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use duress_core::history::{
 };
 use duress_failure_detection::Detection;
 
-/// What is said of answers that n1 gives: when, in milliseconds, and whether it names n2.
+/// Checks n1's replies, each given as its time in milliseconds and whether it suspects n2.
 fn said(kind: &str, answers: &[(u64, bool)]) -> Report {
     let at = |ms: u64, kind| Event { time: Time(ms * 1_000_000), kind };
     let (nodes, clients) = (vec!["n1".into(), "n2".into()], Vec::new());
@@ -66,7 +66,7 @@ fn who_dies_again_and_again_may_be_taken_for_either() {
 
 #[test]
 fn who_only_stands_still_is_not_dead() {
-    // Two mistakes: it was thought better of between them.
+    // A correct reply separates two mistakes.
     let report = said("pause", &[(1_500, true), (1_600, true), (1_700, false), (1_800, true)]);
     assert_eq!((report.verdict, report.figures["mistakes"]), (Verdict::Invalid, 2.0), "{}", report.summary);
 }

@@ -1,5 +1,4 @@
-//! Generators and checkers together: what a correct service answers is valid, and each kind of
-//! wrong answer is found.
+//! Each workload's checkers accept a correct service and reject a faulty one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use smol_str::SmolStr;
 use crate::fake_service::Things;
 use crate::requests::{Asked, asked};
 
-/// A service in one place, which answers at once and can be made to lie.
+/// An in-memory service that can be made to return wrong results.
 #[derive(Default)]
 struct Service {
     registers: BTreeMap<SmolStr, (Value, Value)>,
@@ -85,7 +84,7 @@ impl Service {
     }
 }
 
-/// Runs a workload against the service and judges the history.
+/// Runs a workload against the service and checks the history.
 fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
     let checkers = duress_catalog::of_a_run(chosen.judges(), false, 10);
     let size = Size { nodes: 3, concurrency: 4, time: Duration::from_secs(8) };
@@ -163,7 +162,7 @@ fn verdict(chosen: &Chosen, lie: bool) -> Verdict {
 #[test]
 fn truth_is_valid_and_lies_are_found() {
     let hold = Duration::from_millis(400);
-    // Isolation levels are judged with histories of their own (`checkers/isolation`).
+    // Isolation levels are tested in `checkers/isolation`.
     let isolated = |workload: &&&dyn duress_workload_api::Workload| {
         workload.options().iter().any(|option| option.name == duress_checker_api::isolation::ISOLATION.name)
     };

@@ -1,10 +1,10 @@
-//! A service in one place for what is neither a register, a lock nor a set that only grows.
+//! An in-memory service for all objects other than registers, locks and grow-only sets.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use duress_core::history::{Op, Value};
 
-/// Everything that it holds, each by its key.
+/// The service's objects, by key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Things {
     numbers: BTreeMap<Value, i64>,
@@ -16,7 +16,7 @@ pub(crate) struct Things {
 }
 
 impl Things {
-    /// The answer to an operation; `None` if it is about something else.
+    /// The result of an operation, or `None` if it is unsupported.
     pub(crate) fn answer(&mut self, op: &Op) -> Option<Value> {
         let key = op.key.clone().unwrap_or_default();
         let member = (key.clone(), op.value.clone());

@@ -1,4 +1,4 @@
-//! What the generators promise, against a small simulated runner.
+//! Properties of the generators, tested with a small simulated runner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -105,7 +105,7 @@ fn always(outcome: Outcome) -> impl FnMut(&Op, Duration) -> (Outcome, Value, Dur
     move |_, _| (outcome, Value::Nil, ms(2))
 }
 
-/// Locks that grant at once if free, by the time of asking, and never lose a holder.
+/// A correct lock service.
 fn locks() -> impl FnMut(&Op, Duration) -> (Outcome, Value, Duration) {
     let mut held: BTreeMap<smol_str::SmolStr, (u64, Duration)> = BTreeMap::new();
     let mut tokens = 0;
@@ -155,7 +155,7 @@ fn a_seed_fixes_the_operations() {
         };
         assert!(go(1).0.len() > 100);
         assert_eq!(go(1), go(1));
-        // Whoever asks for ids or echoes has nothing to choose.
+        // These two workloads make no random choices.
         assert!(matches!(workload.name(), "unique-ids" | "echo") || go(1).0 != go(2).0, "{}", workload.name());
     }
 }
@@ -264,7 +264,7 @@ fn a_lock_is_used_renewed_and_given_back() {
         }
     }
     assert!(tokens.len() >= 4, "{}", tokens.len());
-    // The last grant may be cut off by the end of time.
+    // The time limit may truncate the last grant.
     tokens.pop_last();
     for (token, life) in tokens {
         let count = |name: &str| life.iter().filter(|s| s.op.name() == name).count();
@@ -273,14 +273,14 @@ fn a_lock_is_used_renewed_and_given_back() {
         assert_eq!(life.iter().map(|s| s.slot).collect::<BTreeSet<_>>().len(), 1);
         assert!(life.iter().all(|s| s.outcome == Outcome::Ok), "without faults nothing overruns its lease");
     }
-    // Those who are refused don't hammer.
+    // Refused clients back off.
     let acquires = seen.iter().filter(|s| s.op.name() == "acquire").count();
     assert!((100..2_000).contains(&acquires), "{acquires}");
 }
 
 #[test]
 fn a_lost_lock_is_not_used_again() {
-    // The third access of every grant is refused, or nobody knows how it ended.
+    // The third access of every grant fails or is indeterminate.
     for bad in [Outcome::Fail, Outcome::Info] {
         let mut tokens = 0;
         let mut accesses: BTreeMap<u64, usize> = BTreeMap::new();

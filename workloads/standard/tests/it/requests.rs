@@ -1,4 +1,4 @@
-//! What generators ask for, in types.
+//! Typed views of the generated operations.
 
 use duress_checker_api::{LockOp, RegisterOp};
 use duress_core::history::{Op, Value};
@@ -18,13 +18,13 @@ pub(crate) enum Asked {
     Access { lock: SmolStr, token: u64, work_ms: u64 },
 }
 
-/// What an operation asks for.
+/// Decodes an operation.
 pub(crate) fn asked(op: &Op) -> Asked {
     let Some(key) = op.key_text().cloned() else {
         return match op.name() {
             "add" => Asked::Add { element: op.value.as_int().expect("a whole number") },
             "read" => Asked::Elements,
-            other => panic!("nobody asks for {other} without a key"),
+            other => panic!("unexpected {other} without a key"),
         };
     };
     match (RegisterOp::of(op), LockOp::of(op)) {
@@ -35,6 +35,6 @@ pub(crate) fn asked(op: &Op) -> Asked {
         (None, Some(LockOp::Renew { token, lease_ms })) => Asked::Renew { lock: key, token, lease_ms },
         (None, Some(LockOp::Release { token })) => Asked::Release { lock: key, token },
         (None, Some(LockOp::Access { token, work_ms })) => Asked::Access { lock: key, token, work_ms },
-        (None, None) => panic!("nobody asks for {op}"),
+        (None, None) => panic!("unexpected {op}"),
     }
 }
