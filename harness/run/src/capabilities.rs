@@ -1,4 +1,4 @@
-//! What a schedule needs of a back end, and the refusal of what it lacks.
+//! Checks that a backend supports every fault in a schedule.
 
 use std::collections::BTreeSet;
 
@@ -8,23 +8,24 @@ use thiserror::Error;
 
 use crate::clock_skew;
 
-/// A schedule needs what a back end lacks. Nothing is left out of it in silence, so nothing begins.
+/// The schedule needs a capability that the backend does not have. Faults are never skipped silently, so the run does
+/// not start.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("this scenario's faults of {} ({}) need {}: {}", .lacking.family, .kinds.join(", "), .lacking.needs, .lacking.why)]
 pub struct Refusal {
-    /// Who lacks it.
+    /// The name of the backend.
     pub backend: &'static str,
-    /// The kinds of the schedule's faults that need it, as a scenario names them, in their order.
+    /// The affected fault kinds, by their scenario names, sorted.
     pub kinds: Vec<&'static str>,
-    /// What it lacks, and what to do about it.
+    /// The missing capability and the remedy.
     pub lacking: Lacking,
 }
 
-/// Whether a back end has all that a schedule needs where nodes are wanted; `heal_first` is whether some
-/// nodes are to be healed before others, which takes links that can be cut.
+/// Checks that a backend supports a schedule with the given node placement. `heal_first` means that some nodes are
+/// healed before others, which requires link faults.
 ///
 /// # Errors
-/// The first family of faults that is needed and lacking.
+/// The first required fault family that is unsupported.
 pub fn check(backend: &dyn Backend, places: &Places, schedule: &[Timed], heal_first: bool) -> Result<(), Refusal> {
     for family in Family::ALL {
         let faults = schedule.iter().map(|timed| &timed.fault);
@@ -50,7 +51,7 @@ pub fn check(backend: &dyn Backend, places: &Places, schedule: &[Timed], heal_fi
     Ok(())
 }
 
-/// What it takes to do faults of a kind.
+/// The fault families that a backend must support to inject this kind.
 pub fn families_of(kind: Kind) -> &'static [Family] {
     let effect = kind.typical().into_iter().next();
     match effect {
@@ -60,7 +61,7 @@ pub fn families_of(kind: Kind) -> &'static [Family] {
     }
 }
 
-/// What shows that faults of a family are in force.
+/// Describes the evidence that verifies faults of a family.
 pub fn shown_by(family: Family) -> &'static str {
     match family {
         Family::Links | Family::Frames => "datagrams over every link, and what became of each frame",
@@ -70,8 +71,8 @@ pub fn shown_by(family: Family) -> &'static str {
     }
 }
 
-/// What it takes to do a fault. That processes end and are started again is no family: whoever can't do
-/// that can't run anything.
+/// The families that a fault requires. Killing and restarting processes is not a family, because every backend supports
+/// it.
 fn families(fault: &Fault) -> &'static [Family] {
     match fault {
         Fault::Links { harm, .. } => of_links(harm),
@@ -86,7 +87,7 @@ fn families(fault: &Fault) -> &'static [Family] {
     }
 }
 
-/// Any packet filter cuts links and loses some of what is sent. The rest takes whoever carries the frames.
+/// Any packet filter can cut links and drop packets. Other link faults require the fabric.
 fn of_links(harm: &LinkHarm) -> &'static [Family] {
     match harm {
         LinkHarm::Cut | LinkHarm::Loss(_) => &[Family::Links],
@@ -94,7 +95,7 @@ fn of_links(harm: &LinkHarm) -> &'static [Family] {
     }
 }
 
-/// Whether a fault is done to disks.
+/// Whether a fault acts on disks.
 pub(crate) fn needs_disk(fault: &Fault) -> bool {
     families(fault).contains(&Family::Disks)
 }

@@ -1,5 +1,4 @@
-//! The clients: slots that take operations from the generator, hand them to client hosts, and
-//! record how they end.
+//! Client slots, which take operations from the generator, send them to client hosts and record their outcomes.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,11 +31,11 @@ pub(crate) struct Clients {
     next_call: AtomicU64,
     sessions: Mutex<Sessions>,
     resource: Mutex<Resource>,
-    /// Why the last operation did not succeed that didn't.
+    /// The error of the most recent unsuccessful operation.
     last_error: Mutex<Option<SmolStr>>,
     /// The keys that manual operations wrote. The workload's generator does not know them.
     manual_keys: Mutex<BTreeSet<Value>>,
-    /// A call may take this long before the client host is given up on.
+    /// How long to wait for a client host to complete a call.
     patience: Duration,
 }
 
@@ -113,18 +112,18 @@ impl Clients {
         session.complete(op, done, self.cluster.target.sticky(), &self.cluster.node_names)
     }
 
-    /// Why the last operation did not succeed that didn't.
+    /// The error of the most recent unsuccessful operation.
     pub(crate) fn last_error(&self) -> Option<SmolStr> {
         lock(&self.last_error).clone()
     }
 
-    /// Takes in what the client hosts say, until they are gone.
+    /// Handles reports from the client hosts until their channels close.
     pub(crate) async fn listen(self: Arc<Self>, mut frames: mpsc::Receiver<Vec<u8>>) {
         while let Some(frame) = frames.recv().await {
             match self.cluster.target.client_report(&frame) {
                 Ok(ClientReport::Done { call, outcome, result, error, node, term }) => {
                     if let Some(waiting) = lock(&self.calls).remove(&call) {
-                        // A slot that has lost patience has recorded the operation as unknown.
+                        // A slot that timed out has already recorded the operation as indeterminate.
                         let _ = waiting.done.send(Done { outcome, result, error, node, term });
                     }
                 }
@@ -146,8 +145,8 @@ impl Clients {
     }
 }
 
-/// One slot at work: asks the generator what to do until it has nothing more or is told to stop; once for each
-/// tick of `pace`, if that is given.
+/// Runs one slot until the generator is exhausted or `stop` is set. With `pace`, performs at most one operation per
+/// tick.
 pub(crate) async fn work(
     clients: Arc<Clients>,
     generator: SharedGenerator,

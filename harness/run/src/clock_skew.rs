@@ -1,7 +1,7 @@
-//! The clocks of hosts' processes: what faults have in force on them, and what that takes.
+//! Tracks the active clock faults of each host and computes the clock changes that inject and heal them.
 //!
-//! Faults that overlap add up, as in the simulator: jumps and rates are summed, a clock that any of
-//! them freezes stands still, and of several strobes the latest is seen.
+//! Overlapping faults combine as in the simulator: jumps and rates are summed, any freeze stops the clock, and the
+//! latest strobe wins.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use duress_deploy_api::clocks::{Change, Clock, State, Whose};
 use duress_deploy_api::{ProcessId, Site};
 use duress_fault::{ClockChange, Clocks};
 
-/// Clocks that are always skewed alike.
+/// A group of clocks that are always skewed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hand {
     /// `CLOCK_REALTIME`.
@@ -21,7 +21,7 @@ pub(crate) enum Hand {
 }
 
 impl Hand {
-    /// The hands that are meant.
+    /// The groups that `clocks` selects.
     pub(crate) fn of(clocks: Clocks) -> &'static [Hand] {
         match clocks {
             Clocks::Wall => &[Hand::Wall],
@@ -30,7 +30,7 @@ impl Hand {
         }
     }
 
-    /// The clock that programs read, of those of this hand.
+    /// The clock of this group that programs normally read.
     pub(crate) fn clock(self) -> Clock {
         match self {
             Hand::Wall => Clock::Realtime,
@@ -45,7 +45,7 @@ impl Hand {
         }
     }
 
-    /// All clocks of this hand.
+    /// All clocks in this group.
     fn clocks(self) -> &'static [Clock] {
         match self {
             Hand::Wall => &[Clock::Realtime],
@@ -54,16 +54,16 @@ impl Hand {
     }
 }
 
-/// What one fault does to the clocks of one host.
+/// One clock fault on one host.
 #[derive(Clone, Debug)]
 pub(crate) struct Skew {
     pub(crate) clocks: Clocks,
     pub(crate) change: ClockChange,
-    /// What the process was told before, if it could be seen.
+    /// The clock state of the process before the fault, if it could be read.
     pub(crate) before: Option<State>,
-    /// Why it could not be done.
+    /// The error, if injection failed.
     pub(crate) trouble: Option<String>,
-    /// It is only claimed, to see whether that is found out.
+    /// The fault is recorded but not injected, to test that verification notices.
     pub(crate) sabotaged: bool,
 }
 
@@ -95,7 +95,7 @@ impl Skews {
             == Ok(true)
     }
 
-    /// What is in force on a host, the oldest first.
+    /// The active skews of a host, oldest first.
     pub(crate) fn of(&self, host: &str) -> Vec<Skew> {
         self.lock().get(host).cloned().unwrap_or_default()
     }
@@ -104,7 +104,7 @@ impl Skews {
         self.lock().entry(host.clone()).or_default().push(skew);
     }
 
-    /// Takes one away that was added.
+    /// Removes the oldest matching skew.
     pub(crate) fn remove(&self, host: &str, clocks: Clocks, change: ClockChange) -> Option<Skew> {
         let mut all = self.lock();
         let skews = all.get_mut(host)?;
@@ -117,7 +117,7 @@ fn on(skews: &[Skew], hand: Hand) -> impl DoubleEndedIterator<Item = ClockChange
     skews.iter().filter(move |skew| Hand::of(skew.clocks).contains(&hand)).map(|skew| skew.change)
 }
 
-/// By how many parts per million a clock runs fast with all of these in force.
+/// The combined drift of a clock under these skews, in parts per million.
 pub(crate) fn ppm(skews: &[Skew], hand: Hand) -> f64 {
     if on(skews, hand).any(|change| change == ClockChange::Freeze) {
         return -1e6;
@@ -126,7 +126,7 @@ pub(crate) fn ppm(skews: &[Skew], hand: Hand) -> f64 {
     on(skews, hand).map(rate).sum::<f64>().clamp(-1e6, 1e9)
 }
 
-/// By how much a clock strobes with all of these in force.
+/// The strobe amplitude of a clock under these skews.
 pub(crate) fn strobe(skews: &[Skew], hand: Hand) -> Option<i64> {
     on(skews, hand).rev().find_map(|change| match change {
         ClockChange::Strobe { by, .. } => Some(by),
@@ -134,12 +134,12 @@ pub(crate) fn strobe(skews: &[Skew], hand: Hand) -> Option<i64> {
     })
 }
 
-/// Whether anything is in force on a clock.
+/// Whether any of these skews affects a clock.
 pub(crate) fn touched(skews: &[Skew], hand: Hand) -> bool {
     on(skews, hand).next().is_some()
 }
 
-/// What is to be done to a clock so that a change comes into force on top of others.
+/// The clock change that injects `change` on top of the other skews in `all`.
 fn enter(change: ClockChange, hand: Hand, all: &[Skew]) -> Change {
     match change {
         ClockChange::Jump(by) => Change::Jump(by),
@@ -148,7 +148,7 @@ fn enter(change: ClockChange, hand: Hand, all: &[Skew]) -> Change {
     }
 }
 
-/// What is to be done to a clock so that a change goes and these stay.
+/// The clock change that heals `change` while the skews in `rest` stay active.
 fn leave(change: ClockChange, hand: Hand, rest: &[Skew]) -> Option<Change> {
     if !touched(rest, hand) {
         return Some(Change::Reset);
@@ -166,7 +166,7 @@ fn leave(change: ClockChange, hand: Hand, rest: &[Skew]) -> Option<Change> {
     }
 }
 
-/// Brings the last of these into force in a process in which the others are.
+/// Injects the last skew into a process that already has the others.
 pub(crate) fn apply(site: &dyn Site, host: &str, process: ProcessId, all: &[Skew]) -> Result<(), String> {
     carry_out(site, host, process, &changes_for_last(all))
 }
@@ -177,12 +177,12 @@ fn changes_for_last(all: &[Skew]) -> Vec<(Clock, Change)> {
     of_clocks(Hand::of(last.clocks).iter().map(|hand| (*hand, enter(last.change, *hand, all))))
 }
 
-/// Brings all of these into force in a new process.
+/// Injects all skews into a new process.
 pub(crate) fn apply_all(site: &dyn Site, host: &str, process: ProcessId, all: &[Skew]) -> Result<(), String> {
     (1..=all.len()).try_for_each(|some| apply(site, host, process, &all[..some]))
 }
 
-/// Takes one back in a process in which these stay.
+/// Heals one skew in a process while the skews in `rest` stay active.
 pub(crate) fn heal(site: &dyn Site, host: &str, process: ProcessId, skew: &Skew, rest: &[Skew]) -> Result<(), String> {
     if skew.sabotaged {
         return Ok(());
@@ -191,12 +191,12 @@ pub(crate) fn heal(site: &dyn Site, host: &str, process: ProcessId, skew: &Skew,
     carry_out(site, host, process, &of_clocks(steps))
 }
 
-/// What is done to true clocks so that a change comes into force.
+/// The clock changes that inject `change` into unskewed clocks.
 pub(crate) fn alone(clocks: Clocks, change: ClockChange) -> Vec<(Clock, Change)> {
     changes_for_last(&[Skew { clocks, change, before: None, trouble: None, sabotaged: false }])
 }
 
-/// Whether it is the clocks of a host's kernel that are skewed.
+/// Whether skews apply to the host's kernel clocks rather than to a process.
 pub(crate) fn of_machine(site: &dyn Site, host: &str) -> bool {
     site.clocks().is_ok_and(|clocks| clocks.whose(host) == Whose::Machine)
 }
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(enter(rate.change, Hand::Wall, &all[..3]), Change::Rate(1_000.0));
         assert_eq!(leave(ClockChange::Freeze, Hand::Monotonic, &all[..3]), Some(Change::Rate(1_000.0)));
         assert_eq!(leave(jump.change, Hand::Wall, &all[..1]), Some(Change::Jump(-7)));
-        assert_eq!(leave(jump.change, Hand::Monotonic, &all[..1]), None, "it can't go back");
+        assert_eq!(leave(jump.change, Hand::Monotonic, &all[..1]), None, "a monotonic clock can't go back");
         assert_eq!(leave(rate.change, Hand::Wall, &[]), Some(Change::Reset));
     }
 

@@ -10,131 +10,131 @@ use duress_fault::Fault;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
-/// Whom a run listens to in its main phase. Nobody there any more ends it.
+/// The control channel of an interactive run. Closing it ends the main phase.
 pub type Hand = mpsc::Receiver<Wish>;
 
-/// Something that is wanted of a run. Whoever wants it may have gone when it is done.
+/// A request to an interactive run. The requester may disconnect before the reply.
 #[derive(Debug)]
 pub enum Wish {
-    /// To know how things stand.
+    /// Returns the current status.
     Look(oneshot::Sender<Look>),
-    /// To ask the target for something.
+    /// Invokes an operation on the target.
     Ask {
-        /// What.
+        /// The operation.
         op: Op,
-        /// By which of those who ask by hand: each is a process with its own operations, one at a time.
+        /// The name of the manual session. Each session is a process that performs one operation at a time.
         who: String,
-        /// Which node to ask first, if it matters.
+        /// The node to contact first, if any.
         node: Option<Host>,
-        /// What came of it; or why it could not be asked.
+        /// Receives the completion, or the reason why the operation could not be invoked.
         answer: oneshot::Sender<Result<Completion, String>>,
     },
-    /// To do harm.
+    /// Injects a fault.
     Harm {
-        /// What.
+        /// The fault.
         fault: Fault,
-        /// How long, unless it is healed before.
+        /// How long the fault lasts unless it is healed earlier.
         lasts: Duration,
-        /// What was measured, with the fault's number; or why it can't be done.
+        /// Receives the fault's number and evidence, or the reason why it can't be injected.
         answer: oneshot::Sender<Result<Shown, String>>,
     },
-    /// To undo it.
+    /// Heals faults.
     Heal {
-        /// These faults; all of them if there are none.
+        /// The numbers of the faults to heal; empty means all.
         faults: Vec<u64>,
-        /// What was measured of each that was in force.
+        /// Receives the evidence for each fault that was active.
         answer: oneshot::Sender<Vec<Shown>>,
     },
-    /// To have the scenario's workload carried out from now on, or no more.
+    /// Starts or stops the scenario's workload.
     Load {
-        /// So many operations per second, all processes together; 0 for as many as go. `None`: no more.
+        /// Total operations per second; 0 means unlimited. `None` stops the workload.
         rate: Option<f64>,
-        /// It is so.
+        /// Signalled once the change has taken effect.
         answer: oneshot::Sender<()>,
     },
-    /// To have a program run on a host.
+    /// Runs a program on a host.
     Execute {
-        /// Where.
+        /// The host.
         host: Host,
         /// The program and its arguments.
         command: Vec<OsString>,
-        /// How it ended, as wait(2) has it, and the file with what it said; or why it can't be run.
+        /// Receives the wait(2) status and the path of the output file, or an error.
         answer: oneshot::Sender<Result<(i32, PathBuf), String>>,
     },
-    /// To have the main phase end.
+    /// Ends the main phase.
     End,
 }
 
-/// What was measured of a fault.
+/// The evidence for a manually injected or healed fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Shown {
-    /// Its number.
+    /// The fault's number.
     pub number: u64,
-    /// Whether it is shown to have taken effect, or to have been undone.
+    /// Whether the injection or heal was verified.
     pub proven: bool,
-    /// What was measured, in words.
+    /// A description of the measurements.
     pub what: String,
 }
 
-/// A run at one moment.
+/// The status of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Look {
-    /// Since the main phase began.
+    /// Seconds since the main phase began.
     pub seconds: f64,
-    /// Operations that happened.
+    /// The number of successful operations.
     pub ok: u64,
-    /// That did not happen.
+    /// The number of operations that definitely failed.
     pub fail: u64,
-    /// Of which nobody knows.
+    /// The number of indeterminate operations.
     pub info: u64,
-    /// How long all of these took together, in seconds.
+    /// The total latency of all operations, in seconds.
     pub busy_seconds: f64,
-    /// The rate that the workload is carried out at, if it is; 0 for as many as go.
+    /// The workload's rate, if it is running; 0 means unlimited.
     pub load: Option<f64>,
     /// Every node.
     pub nodes: Vec<NodeLook>,
-    /// The faults in force.
+    /// The active faults.
     pub faults: Vec<FaultLook>,
 }
 
-/// A node at one moment.
+/// The status of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct NodeLook {
-    /// Its name.
+    /// The node's name.
     pub name: Host,
-    /// Its address on the cluster's network.
+    /// The address on the cluster's network.
     pub address: Option<Ipv4Addr>,
-    /// What its process is doing.
+    /// The state of the node's process.
     pub state: String,
-    /// What it says that it is.
+    /// The role that the node reports.
     pub role: Option<String>,
-    /// Whether it believes that it leads.
+    /// Whether the node considers itself the leader.
     pub leads: bool,
-    /// Its term, view or ballot.
+    /// The term, view or ballot.
     pub term: Option<u64>,
-    /// The position of its log.
+    /// The log position.
     pub index: Option<u64>,
-    /// How many positions it is behind whoever is furthest.
+    /// The lag behind the most advanced node, in log positions.
     pub behind: Option<u64>,
-    /// How far its wall clock is ahead of true, in nanoseconds.
+    /// The wall clock's offset from true time, in nanoseconds.
     pub ahead_ns: i64,
-    /// Hosts whose frames to it are harmed.
+    /// The hosts whose links to this node have an active fault.
     pub harmed_from: Vec<Host>,
 }
 
-/// A fault in force.
+/// The status of an active fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct FaultLook {
-    /// Its number, by which it can be healed.
+    /// The number that identifies the fault when healing it.
     pub number: u64,
-    /// Its kind.
+    /// The fault kind.
     pub kind: String,
-    /// What is done to whom.
+    /// A description of the fault and its targets.
     pub what: String,
-    /// The hosts that it hits.
+    /// The affected hosts.
     pub hosts: Vec<Host>,
 }

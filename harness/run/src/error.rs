@@ -1,4 +1,4 @@
-//! Why a run could not be carried out.
+//! Errors that abort a run.
 
 use std::fmt;
 use std::fs::File;
@@ -12,49 +12,49 @@ use thiserror::Error;
 
 use crate::{Refusal, TargetError};
 
-/// Why a run could not be carried out. Never the target's fault, except where it says so.
+/// An error that aborts a run. The target is not to blame unless the variant says so.
 #[derive(Debug, Error)]
 pub enum RunError {
-    /// The back end lacks what the schedule needs. Nothing was begun.
+    /// The backend does not support the schedule. Nothing was started.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// Deployment, process control or harm failed at the back end.
+    /// The backend failed to deploy, control a process or inject a fault.
     #[error(transparent)]
     Backend(#[from] duress_deploy_api::Error),
-    /// The target's own messages could not be made or read.
+    /// A message of the target could not be encoded or decoded.
     #[error(transparent)]
     Target(#[from] TargetError),
     /// Reading or writing failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// The history could not be written to its end.
+    /// The history could not be written completely.
     #[error("the history can't be written to {}, so the run was ended: {source}{}", directory.display(), remedy(.source))]
     History {
         /// The run directory.
         directory: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// A node did not come up.
     #[error("{node} was not ready within {} s; its log is {}{end}", within.as_secs(), log.display())]
     NotReady {
-        /// Which node.
+        /// The node.
         node: Host,
-        /// How long it was waited for.
+        /// The timeout that expired.
         within: Duration,
-        /// Its log.
+        /// The node's log.
         log: PathBuf,
-        /// How that ends.
+        /// The tail of the log.
         end: End,
     },
-    /// A node ended instead of coming up.
+    /// A node exited before it became ready.
     #[error("{node} ended before it was ready; its log is {}{end}", log.display())]
     Ended {
-        /// Which node.
+        /// The node.
         node: Host,
-        /// Its log.
+        /// The node's log.
         log: PathBuf,
-        /// How that ends.
+        /// The tail of the log.
         end: End,
     },
     /// A setup command of a node did not succeed in time.
@@ -72,10 +72,10 @@ pub enum RunError {
          that is meant to behave like this, set `target.client.self_test: false`."
     )]
     SelfTest(String),
-    /// The network is broken before anything was done to it.
+    /// The network was broken before any fault was injected.
     #[error("before any fault, probes did not get through: {0}")]
     Network(String),
-    /// The target never served, though nothing was done to it.
+    /// The target never served a request, although no fault was injected.
     #[error(
         "no client got a good answer within {} s of deployment, before any fault{}; what clients said is in {}{end}",
         within.as_secs(),
@@ -83,21 +83,21 @@ pub enum RunError {
         log.display()
     )]
     NeverServed {
-        /// How long it was asked.
+        /// How long clients kept trying.
         within: Duration,
-        /// Why the last operation did not succeed.
+        /// The error of the last operation.
         last: Option<SmolStr>,
         /// The log of a client host.
         log: PathBuf,
-        /// How that ends.
+        /// The tail of the log.
         end: End,
     },
-    /// A fault in Duress.
+    /// An internal error in Duress.
     #[error("{0}")]
     Harness(String),
 }
 
-/// What to do about a history that can't be written, where that is known.
+/// Advice for a failure to write the history, if there is any.
 fn remedy(error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {
@@ -107,11 +107,11 @@ fn remedy(error: &std::io::Error) -> &'static str {
     }
 }
 
-/// How a log ends: what a program says last tells why it ended. Shows as nothing if it is empty.
+/// The last lines of a log, which usually explain an exit. Displays as nothing if the log is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct End(String);
 
-/// No more than this is read of a log's end, in bytes, and no more lines are shown.
+/// Limits on the bytes read and the lines shown from the end of a log.
 const BYTES: u64 = 16 << 10;
 const LINES: usize = 8;
 
@@ -125,7 +125,7 @@ impl End {
             file.take(BYTES).read_to_end(&mut end)?;
             Ok::<_, io::Error>(String::from_utf8_lossy(&end).into_owned())
         };
-        // One that can't be read says as much as one that is empty; its place is told anyway.
+        // An unreadable log is treated as empty; the error still gives its path.
         End(read().unwrap_or_default())
     }
 }

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
-/// No frame may be longer.
+/// The maximum frame length, in bytes.
 const MAX_FRAME: usize = 16 << 20;
 
 /// The sending side of a control channel; frames queue up while the other side is paused.

@@ -1,7 +1,7 @@
-//! A main phase that lasts until somebody ends it, who meanwhile asks, harms and heals by hand.
+//! The main phase of an interactive run, in which a user invokes operations and injects and heals faults.
 //!
-//! What is done by hand is done by those who do what a scenario asks for: clients, conductor, nemesis. So it is
-//! measured, recorded and judged like everything else.
+//! Manual requests go through the same clients, fault scheduler and nemesis as a scenario does, so they are measured,
+//! recorded and checked in the same way.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ffi::OsString;
@@ -27,14 +27,14 @@ use crate::control::{FaultLook, Hand, Look, NodeLook, Shown, Wish};
 use crate::nemesis::Nemesis;
 use crate::{Plan, Progress};
 
-/// A load that goes on.
+/// A running workload.
 struct Load {
     rate: f64,
     halt: watch::Sender<bool>,
     slots: JoinSet<()>,
 }
 
-/// Who does what is wished for.
+/// Serves the requests of the control channel.
 pub(crate) struct Hands {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) clients: Arc<Clients>,
@@ -42,27 +42,28 @@ pub(crate) struct Hands {
     pub(crate) generator: SharedGenerator,
     pub(crate) progress: Progress,
     pub(crate) main: Instant,
-    /// The end is wished for: programs that still run are ended.
+    /// Set when the user ends the run, to kill programs that are still running.
     pub(crate) over: AtomicBool,
 }
 
-/// How long the evidence of a fault may take: it may wait for a primary, and a heal for nodes that start.
+/// How long to wait for a fault's evidence. An injection may wait for a primary, and a heal for nodes to start.
 const EVIDENCE: Duration = Duration::from_secs(30);
-/// How often it is looked for.
+/// How often to poll for evidence.
 const GLANCE: Duration = Duration::from_millis(5);
-/// How often it is looked whether anybody still waits for a program.
+/// How often to check that the requester is still waiting for a program.
 const WAITS: Duration = Duration::from_millis(250);
-/// A program that is run by hand may take so long.
+/// The time limit of a manually run program.
 const PROGRAM: Duration = Duration::from_secs(600);
 
 impl Hands {
-    /// Does what is wished for until the end is.
+    /// Serves requests until the user ends the main phase.
     pub(crate) async fn attend(self, plan: &Plan, backend: &dyn Backend, hand: &mut Hand) {
         let hands = Arc::new(self);
         let mut load: Option<Load> = None;
         let mut sessions: BTreeMap<String, Arc<tokio::sync::Mutex<Session>>> = BTreeMap::new();
         while let Some(wish) = hand.recv().await {
-            // What may take a while doesn't keep the next one waiting. Nobody may care for an answer any more.
+            // Slow requests are spawned so that they don't block the next one. The requester may be gone, so send
+            // errors are ignored.
             match wish {
                 Wish::End => {
                     hands.over.store(true, Ordering::Relaxed);
@@ -140,18 +141,18 @@ impl Hands {
         }
     }
 
-    /// Has the workload carried out, by processes that are new each time.
+    /// Starts the workload with fresh client processes.
     fn load(&self, concurrency: usize, rate: f64) -> Load {
         let (halt, halted) = watch::channel(false);
         let mut slots = JoinSet::new();
         let every = (rate > 0.0).then(|| Duration::from_secs_f64((concurrency as f64 / rate).min(3600.0)));
         for slot in 0..concurrency {
             let session = self.clients.sessions().open(slot, slot);
-            // They take turns, so that there is no pause in which a short fault meets nobody.
+            // Stagger the slots, so that a short fault can't fall into a gap between operations.
             let pace = every.map(|every| {
                 let first = Instant::now() + every.mul_f64(slot as f64 / concurrency as f64);
                 let mut pace = tokio::time::interval_at(first, every);
-                // What a fault kept them from is not made up for all at once.
+                // Don't catch up in a burst after a fault.
                 pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
                 pace
             });
@@ -168,12 +169,12 @@ impl Hands {
         Load { rate, halt, slots }
     }
 
-    /// Whether this can be done here at all.
+    /// Checks that this deployment supports the fault.
     fn can(&self, plan: &Plan, backend: &dyn Backend, fault: &Fault) -> Result<(), String> {
         let timed = Timed::new(0, Duration::ZERO, Duration::ZERO, fault.clone());
         capabilities::check(backend, &plan.places, &[timed], false).map_err(|refusal| refusal.to_string())?;
         if let Fault::Links { .. } = fault {
-            // Hosts know best.
+            // The deployed site has the final say.
             self.cluster.site.links().map_err(|lacking| lacking.to_string())?;
         }
         if needs_disk(fault) && self.cluster.disk(0).is_none() {
@@ -188,7 +189,7 @@ impl Hands {
         Ok(())
     }
 
-    /// Waits for what is measured of a fault.
+    /// Waits for a fault's evidence.
     async fn shown(&self, number: u64, stage: Stage) -> Shown {
         let began = Instant::now();
         loop {
@@ -249,7 +250,7 @@ impl Hands {
         }
     }
 
-    /// Runs a program, for as long as somebody waits for it.
+    /// Runs a program, killing it if the requester stops waiting.
     fn execute(
         &self,
         host: &str,

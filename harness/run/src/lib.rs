@@ -1,14 +1,13 @@
-//! Drives one run in the real world: deploys a target, puts clients to work, lets the nemesis
-//! hurt it, heals it, asks a last time, and records everything in one history.
+//! Drives one run on real processes: deploys a target, runs clients, injects and heals faults, performs the final reads
+//! and records everything in one history.
 //!
-//! It runs where a back end has hosts, and knows that only by the traits of `duress-deploy-api`. It
-//! knows how things are run, not what they mean: a [`Target`]
-//! translates between operations and a system's own messages, a workload decides what is asked,
-//! and nobody here looks at the history that comes out.
+//! Backends are used only through the traits of `duress-deploy-api`. This crate does not interpret operations: a
+//! [`Target`] translates them to and from the system's own messages, a workload generates them, and checkers elsewhere
+//! read the history.
 //!
-//! - [`run`] is the whole story, phase by phase.
-//! - [`Recorder`] is the one clock and the one order of events.
-//! - [`Progress`] is what a spectator may look at while it goes on.
+//! - [`run`] executes all phases.
+//! - [`Recorder`] timestamps and orders all events.
+//! - [`Progress`] exposes live statistics.
 
 mod capabilities;
 mod clients;

@@ -1,13 +1,13 @@
-//! Panics of the tasks and threads that a run consists of.
+//! Detects panics in the tasks and threads of a run.
 //!
-//! tokio keeps a task's panic for whoever joins it, and most tasks are not joined. A run that went on without one of its
-//! clients, or without whoever listens to a node, would be judged as if it had done all that it was asked to.
+//! tokio reports a panic only when the task is joined, and most tasks never are. A run that continued without a client
+//! or a node's listener would be checked as if it were complete.
 
 use std::sync::LazyLock;
 
 use tokio::sync::watch;
 
-/// What the latest panic in this process said, and where. Panics are still printed as before.
+/// The message and location of the latest panic in this process. Panics are still printed.
 static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
     let latest = watch::Sender::new(String::new());
     let (tell, print) = (latest.clone(), std::panic::take_hook());
@@ -18,11 +18,11 @@ static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
     latest
 });
 
-/// Waits for a panic anywhere in this process from the moment of this call on, and gives its words and its place.
+/// Waits for the next panic anywhere in this process, and returns its message and location.
 pub(crate) fn next() -> impl Future<Output = String> {
     let mut latest = LATEST.subscribe();
     async move {
-        // The sender is a static: it never goes.
+        // The sender is a static, so it is never dropped.
         let _ = latest.changed().await;
         latest.borrow().clone()
     }

@@ -69,7 +69,7 @@ impl MainPhase {
 }
 
 impl Driver<'_> {
-    /// Runs all phases and shuts the cluster down. `woken` delivers the fault scheduler's timers.
+    /// Runs all phases and shuts the cluster down. `wakeups` delivers the fault scheduler's timers.
     pub(crate) async fn run(mut self, woken: mpsc::UnboundedReceiver<Wake>) -> Result<Ended, RunError> {
         let booted = self.boot().await?;
         let mut next = self.advance(booted);
@@ -266,14 +266,14 @@ async fn history_full(lifecycle: &Lifecycle<'_>, progress: &Progress) {
     }
 }
 
-/// Waits until somebody stops the run, which may be never.
+/// Waits for the stop signal, which may never come.
 async fn stopped(stop: &mut Stop) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-/// Waits for something, or until the run is stopped: then `None`.
+/// Awaits `work`, or returns `None` if the run is stopped first.
 async fn unless_stopped<T>(stop: &mut Stop, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;

@@ -1,4 +1,4 @@
-//! What is to be run, and how it ended.
+//! The input and the summary of a run.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use tokio::sync::watch;
 use crate::capabilities::needs_disk;
 use crate::{Hand, Onlooker};
 
-/// What is to be run.
+/// The input of a run on real processes.
 pub struct Plan {
-    /// What every world is asked for alike.
+    /// The configuration shared with the simulator.
     pub course: Course,
     /// The test of the client that precedes the workload, if there is one.
     pub self_test: Option<SelfTest>,
@@ -24,19 +24,18 @@ pub struct Plan {
     pub directory: PathBuf,
     /// How long a node may take to become ready.
     pub ready: Duration,
-    /// How long nodes have, once all of them answer, before they are asked a last time.
+    /// The pause between all nodes responding and the final reads.
     pub settle: Duration,
-    /// Kinds of faults that are claimed but not carried out: for tests that such a run is not
-    /// taken for a proven one.
+    /// Fault kinds that are recorded but not injected, to test that such a run fails verification.
     pub sabotage: Vec<SmolStr>,
-    /// Who looks on, and may end the main phase.
+    /// An online checker, which may end the main phase early.
     pub onlooker: Option<Onlooker>,
-    /// Who ends the main phase, and does things by hand meanwhile. Without one it lasts as long as the course
-    /// says, and its workload is carried out.
+    /// The control channel of an interactive run. Without one, the main phase runs the workload for the configured
+    /// time.
     pub hand: Option<Hand>,
     /// Where to write every frame between hosts, as a pcapng file, if anywhere.
     pub capture: Option<PathBuf>,
-    /// Where nodes are wanted.
+    /// The placement of the nodes.
     pub places: Places,
 }
 
@@ -58,7 +57,7 @@ impl Plan {
         self.hand.is_some() || self.course.schedule.iter().any(skews_clocks)
     }
 
-    /// Whether its schedule does anything to disks.
+    /// Whether the schedule contains disk faults.
     pub(crate) fn harms_disks(&self) -> bool {
         self.course.schedule.iter().any(|timed| needs_disk(&timed.fault))
     }
@@ -84,13 +83,13 @@ pub struct Ended {
     pub main: Duration,
     /// From the healing of all faults until every node answered; `None` if that never came.
     pub recovery: Option<Duration>,
-    /// The nodes that were down or cut off when the others, a quorum, did not answer in time; empty
-    /// if that was not asked for or did not happen.
+    /// The nodes that were down or isolated when the healed quorum failed to respond in time. Empty if that was not
+    /// tested or did not happen.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub away: Vec<Host>,
-    /// Somebody stopped the run before its time.
+    /// The run was stopped early.
     pub interrupted: bool,
-    /// The onlooker ended the main phase before its time.
+    /// The online checker ended the main phase early.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seen_enough: bool,
     /// The history reached `limits.history_events`, which ended the main phase early.
@@ -100,14 +99,14 @@ pub struct Ended {
     pub harness_cpu: Duration,
     /// CPU time of the client hosts in the main phase.
     pub clients_cpu: Duration,
-    /// Frames in the capture, and frames that came too fast for it or found it full; `None` if
-    /// there is no capture.
+    /// The numbers of captured frames and of frames missed because the capture was too slow or full; `None` without a
+    /// capture.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub captured: Option<(u64, u64)>,
-    /// What happened to hosts that nobody had asked for: connections that broke, real clocks that wandered.
+    /// Unplanned infrastructure incidents, such as broken connections or drifting real clocks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mishaps: Vec<String>,
 }
 
-/// Tells a run to stop early: it heals, stops the target and ends its history properly.
+/// Signals a run to stop early. The run still heals, stops the target and completes its history.
 pub type Stop = watch::Receiver<bool>;

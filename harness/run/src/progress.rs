@@ -1,4 +1,4 @@
-//! What a spectator may look at while a run goes on.
+//! Live statistics of a run.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_core::history::{Outcome, Phase};
 
-/// Counters of a run in progress, shared between the run and whoever shows them.
+/// Counters shared between a run and its progress display.
 #[derive(Clone, Debug, Default)]
 pub struct Progress(Arc<Inner>);
 
@@ -16,7 +16,7 @@ struct Inner {
     ok: AtomicU64,
     fail: AtomicU64,
     info: AtomicU64,
-    /// How long all operations took together, in microseconds.
+    /// The total latency of all operations, in microseconds.
     busy: AtomicU64,
     state: Mutex<State>,
 }
@@ -27,25 +27,25 @@ struct State {
     faults: BTreeMap<u64, String>,
 }
 
-/// A run at one moment.
+/// The progress of a run at one point in time.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// Operations that happened, did not happen, and may have happened.
+    /// The number of successful operations.
     pub ok: u64,
-    /// Operations that did not happen.
+    /// The number of operations that definitely failed.
     pub fail: u64,
-    /// Operations of which nobody knows.
+    /// The number of indeterminate operations.
     pub info: u64,
-    /// How long all of them took together.
+    /// The total latency of all operations.
     pub busy: Duration,
     /// The phase; `None` while the target is being deployed.
     pub phase: Option<Phase>,
-    /// Faults in force, in words.
+    /// Descriptions of the active faults.
     pub faults: Vec<String>,
 }
 
 impl Progress {
-    /// The run at this moment.
+    /// Returns the current progress.
     pub fn snapshot(&self) -> Snapshot {
         let state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         Snapshot {

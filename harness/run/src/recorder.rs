@@ -1,4 +1,4 @@
-//! The one clock and the one order of a run's events.
+//! Timestamps, orders and writes the events of a run.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -11,8 +11,7 @@ use std::time::Instant;
 use duress_core::history::{Event, EventKind, Time, jsonl};
 use tokio::sync::watch;
 
-/// Looks at every event of a run as it is recorded, and says whether it has seen enough for the main
-/// phase to end. It is called on a thread of its own.
+/// Receives every recorded event, and returns true to end the main phase. Runs on the writer thread.
 pub type Onlooker = Box<dyn FnMut(&Event) -> bool + Send>;
 
 /// How many events may wait for the writer. A disk that falls further behind ends the run, because neither
@@ -32,7 +31,7 @@ pub struct Recorder {
 struct Shared {
     started: Instant,
     line: Mutex<Option<Sender<Event>>>,
-    /// Whether the onlooker has seen enough.
+    /// Whether the online checker has requested the end of the main phase.
     enough: watch::Receiver<bool>,
     /// How many events have been recorded and not yet taken by the writer.
     queued: Arc<AtomicUsize>,
@@ -43,10 +42,10 @@ struct Shared {
 }
 
 impl Recorder {
-    /// Starts a history in a new file, which somebody may look on.
+    /// Starts a history in a new file, optionally with an online checker.
     ///
     /// # Errors
-    /// When the file exists or can't be made.
+    /// If the file exists or can't be created.
     pub fn create(path: &Path, onlooker: Option<Onlooker>) -> io::Result<Recorder> {
         Recorder::writing_to(std::fs::File::create_new(path)?, onlooker, MAX_QUEUED)
     }
@@ -90,13 +89,13 @@ impl Recorder {
         self.shared.started
     }
 
-    /// Waits until the onlooker has seen enough; for ever if there is none.
+    /// Waits until the online checker ends the main phase. Never returns if there is no checker.
     pub async fn seen_enough(&self) {
         becomes_true(self.shared.enough.clone()).await;
     }
 
-    /// Waits until events can't be written any more, for instance because the disk is full; for ever
-    /// if that never happens. [`finish`](Recorder::finish) tells why.
+    /// Waits until events can no longer be written, for example because the disk is full. [`finish`](Recorder::finish)
+    /// returns the cause.
     pub async fn broken(&self) {
         becomes_true(self.shared.broken.subscribe()).await;
     }
@@ -141,7 +140,7 @@ async fn becomes_true(mut seen: watch::Receiver<bool>) {
     }
 }
 
-/// Writes events as they come; whatever has come while the last write went on goes out in one.
+/// Writes events as they arrive, batching those that queued up during the previous write.
 fn write_all(
     events: Receiver<Event>,
     mut file: impl Write,
@@ -183,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_stalled_disk_ends_the_recording_instead_of_filling_memory() {
-        // A socket that nobody reads blocks the writer once its buffer is full.
+        // An unread socket blocks the writer once its buffer is full.
         let (file, mut reader) = UnixStream::pair().unwrap();
         let recorder = Recorder::writing_to(file, None, 100).unwrap();
         for _ in 0..100_000 {

@@ -1,7 +1,7 @@
-//! The conductor in the real world: told of what is seen from many threads, and obeyed.
+//! A thread-safe handle to the fault scheduler of a real run.
 //!
-//! What can be obeyed at once and from anywhere is obeyed here: to record, and to wait. The rest is
-//! the [nemesis](crate::nemesis)'.
+//! Commands that record an event or set a timer are executed here, from any thread. The [nemesis](crate::nemesis)
+//! executes the rest.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,22 +15,22 @@ use tokio::time::Instant;
 
 use crate::Recorder;
 
-/// The conductor, and what it goes by.
+/// The fault scheduler with its clock and recorder.
 #[derive(Debug)]
 pub(crate) struct Conducting {
     conductor: Mutex<Conductor>,
     recorder: Recorder,
     begun: AtomicBool,
-    /// Its times are counted from here.
+    /// The origin of the scheduler's timestamps.
     zero: Instant,
     runtime: Handle,
     woken: mpsc::UnboundedSender<Wake>,
-    /// What was measured of each fault, for who asks at once.
+    /// The evidence of each fault, kept for interactive requests.
     evidence: Mutex<Vec<Evidence>>,
 }
 
 impl Conducting {
-    /// Within a runtime. What the conductor waited for goes to `woken`.
+    /// Must be called inside a tokio runtime. Expired timers are sent to `wakeups`.
     pub(crate) fn new(conductor: Conductor, recorder: Recorder, woken: mpsc::UnboundedSender<Wake>) -> Conducting {
         let (zero, runtime) = (Instant::now(), Handle::current());
         Conducting {
@@ -44,23 +44,23 @@ impl Conducting {
         }
     }
 
-    /// What was measured of a stage of a fault, if it was.
+    /// The evidence for one stage of a fault, if it has been recorded.
     pub(crate) fn evidence(&self, fault: u64, stage: Stage) -> Option<Evidence> {
         let all = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().find(|one| one.fault == fault && one.stage == stage).cloned()
     }
 
-    /// The conductor. Whoever has it must not wait for anything, nor lock a node.
+    /// Locks the scheduler. The holder must not wait or lock a node.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Conductor> {
         self.conductor.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// This moment, as the conductor counts it.
+    /// The current time on the scheduler's clock.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.zero.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// A moment of the conductor's.
+    /// Converts a scheduler timestamp to an instant.
     pub(crate) fn moment(&self, at: u64) -> Instant {
         self.zero + Duration::from_nanos(at).min(FOREVER)
     }
@@ -77,7 +77,7 @@ impl Conducting {
     }
 
     pub(crate) fn report(&self, node: usize, report: &NodeReport) {
-        // A checkpoint says nothing of the role.
+        // Checkpoints carry no role.
         if let Some(role) = &report.role {
             let term = report.term.unwrap_or_default();
             self.tell(|conductor, now| conductor.role(node, role, report.leads, term, now));
@@ -92,22 +92,22 @@ impl Conducting {
         self.tell(Conductor::operation);
     }
 
-    /// Tells the conductor of something to which it answers with nothing but records and waits.
+    /// Passes an event to the scheduler. The resulting commands must only record events or set timers.
     pub(crate) fn tell(&self, what: impl FnOnce(&mut Conductor, u64) -> Vec<Order>) {
         let orders = self.ask(what);
         for order in orders {
             let done = self.obey(&order);
-            debug_assert!(done, "nobody is there to obey {order:?}");
+            debug_assert!(done, "only the nemesis can execute {order:?}");
         }
     }
 
-    /// Tells the conductor of something, and returns what it orders.
+    /// Passes an event to the scheduler and returns the resulting commands.
     pub(crate) fn ask(&self, what: impl FnOnce(&mut Conductor, u64) -> Vec<Order>) -> Vec<Order> {
         let now = self.now();
         what(&mut self.lock(), now)
     }
 
-    /// Obeys an order that needs nothing but a record or a clock; false if it is another one.
+    /// Executes a command that records an event or sets a timer. Returns false for any other command.
     pub(crate) fn obey(&self, order: &Order) -> bool {
         match order {
             Order::Fault(event) => {
@@ -121,7 +121,7 @@ impl Conducting {
                 let (at, wake, woken) = (self.moment(*at), *wake, self.woken.clone());
                 self.runtime.spawn(async move {
                     tokio::time::sleep_until(at).await;
-                    // Nobody listens any more once everything is healed.
+                    // The receiver is dropped once all faults are healed.
                     let _ = woken.send(wake);
                 });
             }

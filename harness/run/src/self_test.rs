@@ -41,7 +41,7 @@ impl SelfTest {
     /// [`RunError::SelfTest`], with the operations and replies, if no pass succeeded and one was definitely wrong.
     pub(crate) async fn run(self, clients: &Clients, nodes: usize, within: Duration) -> Result<(), RunError> {
         let deadline = Instant::now() + within;
-        // The wrong pass that came furthest says most: a replica refuses the very first write.
+        // The failed pass that got furthest is the most informative, because a replica rejects the very first write.
         let mut furthest: Option<(usize, String)> = None;
         for attempt in 0..ATTEMPTS_PER_NODE * nodes {
             let key = format!("selftest{attempt}");

@@ -21,12 +21,12 @@ use crate::{Ended, Plan, Progress, Recorder, RunError, Stop, Target, capabilitie
 /// channels are not read until it has room.
 const MAX_QUEUED_REPLIES: usize = 4096;
 
-/// Carries out a run. Must be called in a process that the back end has
-/// [prepared](Backend::prepare), on a current-thread tokio runtime.
+/// Executes a run. Must be called on a current-thread tokio runtime, in a process that the backend has
+/// [prepared](Backend::prepare).
 ///
 /// # Errors
-/// When the back end lacks what the plan needs: then nothing was begun. When the harness or the
-/// infrastructure failed: then the history up to then is in its file.
+/// If the backend does not support the plan, nothing is started. If the harness or the infrastructure fails, the
+/// history file holds the events so far.
 pub fn run(
     plan: Plan,
     backend: &dyn Backend,
@@ -35,7 +35,7 @@ pub fn run(
     progress: Progress,
     stop: Stop,
 ) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + '_>> {
-    // In a box, or everything that a run consists of is compiled again by each crate that waits for it.
+    // Boxed, so that crates that await the run don't compile it again.
     Box::pin(carry_out(plan, backend, target, generator, progress, stop))
 }
 
@@ -52,11 +52,11 @@ async fn carry_out(
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     recorder.record(EventKind::Header(header(&plan.course, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))));
     let result = tokio::select! {
-        // First, so that no run comes to its end after a panic.
+        // Panics are polled first, so that a run never completes after one.
         biased;
         panic = panics::next() => Err(RunError::Harness(format!("a bug in Duress ended the run: it {panic}"))),
         result = go(&mut plan, backend, target, generator, &recorder, progress, stop) => result,
-        // Nothing that happens from here on would be known. What is up ends with this process.
+        // Further events would be lost. The deployment ends with this process.
         () = recorder.broken() => Err(RunError::Harness("the history's writer has ended".into())),
     };
     recorder.finish().map_err(|source| RunError::History { directory: plan.directory.clone(), source })?;
@@ -105,13 +105,13 @@ async fn go(
     };
     tokio::select! {
         biased;
-        // What the target does without a host that no fault has taken is not held against it.
+        // The target is not blamed for its behaviour after the infrastructure loses a host.
         lost = a_host_is_lost(&cluster) => Err(lost),
         ended = driver.run(woken) => ended,
     }
 }
 
-/// Waits for that, which may be never.
+/// Waits until the site loses a host, which may never happen.
 async fn a_host_is_lost(cluster: &Cluster) -> RunError {
     loop {
         if let Err(lost) = cluster.site.is_whole() {

@@ -1,4 +1,4 @@
-//! What a run needs to know of a system under test.
+//! The interface between a run and the system under test.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -14,59 +14,59 @@ use thiserror::Error;
 /// How to start a process of the target.
 #[derive(Clone, Debug, Default)]
 pub struct ProcessPlan {
-    /// What to execute; none for this same program.
+    /// The executable; `None` means the current one.
     pub program: Option<PathBuf>,
     /// The arguments after the program's name.
     pub args: Vec<OsString>,
     /// Added to the environment.
     pub env: Vec<(OsString, OsString)>,
-    /// Where it runs; none for where this program runs.
+    /// The working directory; `None` means the current one.
     pub working_dir: Option<PathBuf>,
-    /// Of a node that knows no control channel: arguments for this same program, which then runs beside
-    /// it on its host, watches it and speaks for it, unharmed by faults of processes. None: the process
-    /// speaks for itself.
+    /// For a node without a control channel: the arguments that run the current executable as the node's monitor. The
+    /// monitor runs on the same host, reports for the node and is exempt from process faults. `None` if the node
+    /// reports for itself.
     pub attendant: Option<Vec<OsString>>,
-    /// How it is asked to end.
+    /// How to stop the process gracefully.
     pub stop: Ending,
 }
 
-/// How a process is asked to end.
+/// How to stop a process gracefully.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ending {
-    /// By which signal.
+    /// The signal to send.
     pub signal: i32,
-    /// How long it may take until it has; then it is killed.
+    /// How long to wait before killing the process.
     pub within: Duration,
 }
 
 impl Default for Ending {
-    /// As most servers understand it: SIGTERM.
+    /// SIGTERM, which most servers handle.
     fn default() -> Ending {
         Ending { signal: 15, within: Duration::from_secs(10) }
     }
 }
 
 impl ProcessPlan {
-    /// This same program, which speaks for itself.
+    /// Runs the current executable, with its own control channel.
     pub fn this_program(args: Vec<OsString>) -> ProcessPlan {
         ProcessPlan { args, ..ProcessPlan::default() }
     }
 }
 
-/// What a node said over its control channel.
+/// A message from a node's control channel.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeMessage {
-    /// It is up: its status answers.
+    /// The node is up and responds to status requests.
     Ready,
-    /// It said something of itself.
+    /// A status report.
     Report(NodeReport),
-    /// It said something of itself that not every system has.
+    /// A system-specific observation.
     Fact(Fact),
-    /// What it has sent to others in this life.
+    /// The traffic that this incarnation has sent.
     Sent {
-        /// How many messages.
+        /// The number of messages.
         messages: u64,
-        /// How many bytes, where they are counted.
+        /// The number of bytes, if counted.
         bytes: Option<u64>,
     },
     /// A setup command has started, and is retried for this long.
@@ -82,24 +82,24 @@ pub enum NodeMessage {
         /// Its exit status as a shell reports it: 128 plus the number of a fatal signal.
         status: i32,
     },
-    /// It harms its messages as it was told to by [`Target::tamper`].
+    /// Acknowledges a [`Target::tamper`] command.
     Tampered(Tampered),
-    /// It asks for another node, counted from zero, to be shut off.
+    /// Requests fencing of the node with this index.
     Fence(usize),
 }
 
-/// What a node has done to its messages.
+/// A node's message-tampering statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tampered {
-    /// The last order that it follows.
+    /// The sequence number of the last command applied.
     pub order: u64,
-    /// How many messages were forged in this life.
+    /// The number of messages forged by this incarnation.
     pub forged: u64,
-    /// How many had to wait.
+    /// The number of messages stalled.
     pub stalled: u64,
 }
 
-/// The frames that tell of a node's new address.
+/// The frames that announce a node's new address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moved {
     /// For every other node.
@@ -108,44 +108,44 @@ pub struct Moved {
     pub for_clients: Vec<u8>,
 }
 
-/// What a client host said over its control channel.
+/// A message from a client host's control channel.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClientReport {
-    /// A call is over.
+    /// A call has completed.
     Done {
-        /// Which call.
+        /// The call ID.
         call: u64,
-        /// How it ended.
+        /// The outcome.
         outcome: Outcome,
-        /// What it gave back.
+        /// The returned value.
         result: Value,
-        /// Why it did not succeed.
+        /// The error, if the call did not succeed.
         error: Option<SmolStr>,
-        /// The node that answered, counted from zero.
+        /// The index of the node that replied.
         node: Option<usize>,
-        /// Its term, where the system has terms.
+        /// That node's term, if the system has terms.
         term: Option<u64>,
     },
     /// A client writes to the resource that a lock protects, and waits for its answer.
     ResourceWrite {
-        /// Which call.
+        /// The call ID.
         call: u64,
         /// The lock.
         lock: SmolStr,
-        /// The token that it shows.
+        /// The client's fencing token.
         token: u64,
     },
 }
 
-/// A process of the target said something that can't be understood.
+/// A message of the target could not be encoded or decoded.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct TargetError(pub String);
 
-/// A system under test: how its processes are started, and what goes over their control channels.
+/// A system under test: how to start its processes, and the protocol of their control channels.
 ///
-/// Control channels carry frames (a length and that many bytes); the target gives the bytes their
-/// meaning. It is told the addresses of all hosts whenever it has something to start.
+/// Control channels carry length-prefixed frames, which the target encodes and decodes. Methods that start a process
+/// receive the addresses of all hosts.
 pub trait Target: Send + Sync {
     /// How to start a node.
     ///
@@ -160,45 +160,44 @@ pub trait Target: Send + Sync {
     /// When its configuration can't be written.
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError>;
 
-    /// Reads a frame from a node. `None`: of no interest.
+    /// Decodes a frame from a node. Returns `None` for a frame to ignore.
     ///
     /// # Errors
-    /// When the frame means nothing.
+    /// If the frame is malformed.
     fn node_message(&self, node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError>;
 
-    /// What tells the others that a node has another address than before, the one in `addresses`;
-    /// none if a node's address can't change while the others run.
+    /// The frames that announce a node's new address in `addresses`; `None` if addresses can't change while the cluster
+    /// runs.
     fn moved(&self, _node: usize, _addresses: &[Ipv4Addr]) -> Option<Moved> {
         None
     }
 
-    /// The frame that has a node harm its messages, as these harms [together](duress_fault::tampered) do; none if it is a
-    /// program that can't. `order` names the frame, and what lies are drawn from is drawn from `seed`.
+    /// The frame that makes a node tamper with its messages according to the [combined](duress_fault::tampered) faults;
+    /// `None` if unsupported. `order` is the command's sequence number, and `seed` determines the forged content.
     fn tamper(&self, _order: u64, _harms: &[HostHarm], _seed: Seed) -> Option<Vec<u8>> {
         None
     }
 
-    /// The frame that tells a node that another one is off.
+    /// The frame that notifies a node that `node` has been fenced.
     fn fenced(&self, node: usize) -> Vec<u8>;
 
-    /// The frame that has a client host carry out an operation: `sequence` counts the operations
-    /// of the process, `first` is the node to ask first.
+    /// The frame that invokes an operation on a client host. `sequence` numbers the operations of the process, and
+    /// `first` is the node to contact first.
     fn invoke(&self, call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8>;
 
-    /// The frame that tells a client host how the resource answered: why it refused, or that it didn't.
+    /// The frame with the resource's reply to a client host. `refused` is the reason for a rejection, if any.
     fn resource_answer(&self, call: u64, refused: Option<&str>) -> Vec<u8>;
 
-    /// Reads a frame from a client host.
+    /// Decodes a frame from a client host.
     ///
     /// # Errors
-    /// When the frame means nothing.
+    /// If the frame is malformed.
     fn client_report(&self, frame: &[u8]) -> Result<ClientReport, TargetError>;
 
-    /// Whether a client does best to go on asking the node that answered it last: so it is where
-    /// one node serves everybody.
+    /// Whether a client should keep contacting the node that last replied, as in single-leader systems.
     fn sticky(&self) -> bool;
 
-    /// Whether a node may end by itself, which is on record then and no reason to doubt the run.
+    /// Whether a node may exit by itself. Such an exit is recorded but does not cast doubt on the run.
     fn may_end(&self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! What a run is judged by, where a scenario says so.
+//! The `checkers` key.
 
 use std::fmt;
 
@@ -10,25 +10,25 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::plugin_options::{self, Reader};
 
-/// One judge that a scenario names, and what was chosen about it.
+/// A checker selected by a scenario, with its options.
 #[derive(Clone)]
 pub struct Checker {
-    /// Which.
+    /// The checker plugin.
     pub plug: Judge,
-    /// What was chosen about it.
+    /// The configured options.
     pub options: Opts,
 }
 
-/// No scenario needs more.
+/// The maximum number of checkers in a scenario.
 const MOST: usize = 32;
 
 impl Checker {
-    /// The judge's name.
+    /// The checker's name.
     pub fn name(&self) -> &'static str {
         self.plug.name
     }
 
-    /// Reads one, or a list of them.
+    /// Reads a single checker or a list.
     pub(crate) fn read_all(field: &Field<'_>, plugs: &Plugs<'_>, origin: Origin) -> Result<Vec<Checker>, Problem> {
         let items = match field.node.value {
             Value::List(_) => field.list("a list of checkers", MOST)?,
@@ -69,7 +69,7 @@ impl Checker {
         Ok(Checker { plug, options })
     }
 
-    /// Its name alone, if there is nothing to choose about it.
+    /// Writes only the name if the checker has no options.
     pub(crate) fn write(&self) -> serde_yaml::Value {
         match self.plug.options {
             [] => self.name().into(),

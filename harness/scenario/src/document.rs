@@ -1,9 +1,8 @@
-//! A YAML document in which every value knows where it stands, and what is set on top of it from
-//! the command line.
+//! A YAML document with source locations, and the application of command-line overrides.
 //!
-//! Only the part of YAML that a scenario needs is let through: one document of maps, lists and
-//! scalars, without anchors, aliases and tags. Size, depth and number of values are bounded while
-//! reading, so no file can keep us busy or exhaust memory.
+//! Only the subset that scenarios need is accepted: one document of maps, lists and scalars, without anchors, aliases
+//! or tags. Size, depth and the number of values are limited during parsing, so that no file can exhaust time or
+//! memory.
 
 use std::sync::Arc;
 
@@ -11,11 +10,11 @@ use duress_yaml::{Event, EventError, Exceeded, Limits, MAX_DEPTH, ScalarStyle, S
 
 use crate::error::{Place, Problem, shown};
 
-/// No scenario file may be longer, in bytes.
+/// The maximum size of a scenario file, in bytes.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 const LIMITS: Limits = Limits { values: 20_000, text_mib: 1 };
 
-/// A value and where it stands.
+/// A value with its source location.
 #[derive(Clone, Debug)]
 pub(crate) struct Located {
     pub(crate) place: Place,
@@ -24,7 +23,7 @@ pub(crate) struct Located {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
-    /// Numbers, texts and the like. What they mean depends on what is wanted of them.
+    /// A number, string or similar, interpreted according to the expected type.
     Scalar {
         text: String,
         /// Without quotation marks.
@@ -42,12 +41,12 @@ pub(crate) struct Entry {
 }
 
 impl Located {
-    /// Nothing was written: `key:` or `null`.
+    /// Whether the value is empty (`key:`) or `null`.
     pub(crate) fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar { text, plain: true } if matches!(text.as_str(), "" | "~" | "null"))
     }
 
-    /// The value in words, for messages.
+    /// Describes the value for error messages.
     pub(crate) fn words(&self) -> String {
         match &self.value {
             _ if self.is_null() => "nothing".into(),
@@ -58,7 +57,7 @@ impl Located {
         }
     }
 
-    /// A map for what is set at this place.
+    /// An implicit map that holds the override at this location.
     fn empty_map(place: Place) -> Located {
         let place = if let Place::Option(option) = place { Place::Made(option) } else { place };
         Located { place, value: Value::Map(Vec::new()) }
@@ -76,7 +75,8 @@ enum Kind {
     Map { entries: Vec<Entry>, key: Option<(String, Place)> },
 }
 
-/// Reads a document. Values stand where they stand in the text, or all in `option`.
+/// Parses a document. If `option` is given, all values are attributed to that command-line option instead of their
+/// positions in the text.
 pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Problem> {
     let place_of = |span: Span| match option {
         Some(option) => Place::Option(option.clone()),
@@ -148,7 +148,7 @@ pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Pr
     Ok(root.unwrap_or(Located { place: whole, value: Value::Scalar { text: String::new(), plain: true } }))
 }
 
-/// What the YAML parser complains of, for people, and what to look for.
+/// Turns a YAML parser error into a readable message and a suggestion.
 fn explain(info: &str) -> (String, &'static str) {
     let has = |part: &str| info.contains(part);
     let (message, suggestion) = if has("simple key expect") {
@@ -197,8 +197,8 @@ fn place(span: Span) -> Place {
     Place::Text { line: span.start.line(), column: span.start.col() + 1, width }
 }
 
-/// Sets the value at a dotted path, making maps on the way where there are none. A name where a
-/// map is expected (`target: paxos`) becomes that map's `kind`. Numbers lead into lists.
+/// Sets the value at a dotted path, creating missing maps. A name in place of a map (`target: paxos`) becomes that
+/// map's `kind`. Numeric segments index lists.
 pub(crate) fn set(root: &mut Located, path: &str, value: Located) -> Result<(), Problem> {
     let place = value.place.clone();
     let bad = |message: String| Problem::new(&place, message);

@@ -1,27 +1,27 @@
-//! What is wrong with a scenario, where, and what to do about it.
+//! Scenario errors, with source locations and suggestions.
 
 use std::fmt;
 use std::sync::Arc;
 
 use thiserror::Error;
 
-/// What is wrong with a scenario.
+/// An error in a scenario.
 ///
-/// Its text names the file, the line and the column (or the option of the command line that it
-/// came from), says what is wrong and what would be right, and shows the line.
+/// The display gives the file, line and column (or the command-line option), the problem, a suggestion and the source
+/// line.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct Error {
     /// The file, or the option of the command line.
     pub file: String,
-    /// The line, from one; zero if the value came from the command line.
+    /// The line, starting at 1; 0 if the value came from the command line.
     pub line: usize,
-    /// The column in characters, from one; zero if the value came from the command line.
+    /// The column in characters, starting at 1; 0 if the value came from the command line.
     pub column: usize,
-    /// What is wrong.
+    /// The description of the problem.
     pub message: String,
-    /// What to do about it.
+    /// A suggested fix.
     pub suggestion: Option<String>,
-    /// The line, and what to underline in it.
+    /// The source line and the range to underline.
     source_line: Option<Box<SourceLine>>,
 }
 
@@ -33,7 +33,7 @@ struct SourceLine {
     underlined: usize,
 }
 
-/// No more characters of a line are shown than this.
+/// The maximum number of characters shown of a source line.
 const SHOWN: usize = 120;
 
 impl fmt::Display for Error {
@@ -57,28 +57,27 @@ impl fmt::Display for Error {
     }
 }
 
-/// Where a value stands.
+/// The source location of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     /// In the file.
     Text {
-        /// From one.
+        /// Starts at 1.
         line: usize,
-        /// In characters, from one.
+        /// In characters, starting at 1.
         column: usize,
         /// In characters, on that line.
         width: usize,
     },
     /// In an option of the command line, as it was typed.
     Option(Arc<str>),
-    /// The same of a map that was made because something in it was set. What else belongs into it wasn't
-    /// left out by anybody.
+    /// A map that a command-line option created implicitly. Its missing keys were not omitted on purpose.
     Made(Arc<str>),
     /// Nowhere in particular: the scenario as a whole.
     Whole,
 }
 
-/// An error that doesn't know its file yet.
+/// An error that is not yet associated with a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) place: Place,
@@ -96,7 +95,7 @@ impl Problem {
         self
     }
 
-    /// The error, with the line of `text` that it stands on.
+    /// Converts to an error that quotes the offending line of `text`.
     pub(crate) fn locate(self, file: &str, text: &str) -> Error {
         let Problem { place, message, suggestion } = self;
         let (file, line, column, source_line) = match place {
@@ -111,7 +110,7 @@ impl Problem {
     }
 }
 
-/// What is missing at the end of a text is missed behind its last line, not after it.
+/// Moves a position past the end of the text to the end of the last non-empty line.
 fn within(text: &str, line: usize, column: usize) -> (usize, usize) {
     match text.lines().enumerate().filter(|(_, text)| !text.trim().is_empty()).last() {
         Some((last, text)) if line > last + 1 => (last + 1, text.trim_end().chars().count() + 1),
@@ -133,7 +132,7 @@ fn source_line(text: &str, line: usize, column: usize, width: usize) -> Option<S
     Some(SourceLine { text: shown.to_string(), before, underlined })
 }
 
-/// A text from outside, cut short and without control characters, to be shown in a message.
+/// Truncates user input and replaces control characters, for use in a message.
 pub(crate) fn shown(text: &str) -> String {
     const LONGEST: usize = 40;
     let mut shown: String =
@@ -144,7 +143,7 @@ pub(crate) fn shown(text: &str) -> String {
     shown
 }
 
-/// Of the names that could have been meant, the one most like `name`, if it is like it at all.
+/// The known name most similar to `name`, if any is close enough.
 pub(crate) fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     const LONGEST: usize = 64;
     if name.chars().nth(LONGEST).is_some() {
@@ -159,12 +158,12 @@ pub(crate) fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     (distance(nearest) <= allowed || starts).then_some(nearest)
 }
 
-/// So many names can be read at a glance.
+/// The longest list of names that accompanies a suggestion.
 const AT_A_GLANCE: usize = 16;
 
-/// "did you mean `x`? (keys: …)"; a long list is left out if something is meant.
+/// Formats "did you mean `x`? (keys: …)". A long list is omitted if there is a close match.
 pub(crate) fn did_you_mean(name: &str, known: &[&str], what: &str) -> String {
-    /// What other tools, and our own command line, call things.
+    /// Synonyms from other tools and from our own command line.
     const ALSO: [(&str, &str); 6] = [
         ("for", "lasts"),
         ("duration", "lasts"),

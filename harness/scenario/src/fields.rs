@@ -1,4 +1,4 @@
-//! Typed reading of a document, with errors that name the path, the place and what would be right.
+//! Typed access to a document, with errors that give the path, the location and the expected value.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl<'a> Field<'a> {
         Problem::new(&self.node.place, message)
     }
 
-    /// The value is not what it must be.
+    /// An error saying that the value does not match `expected`.
     pub(crate) fn mismatch(&self, wanted: &str) -> Problem {
         self.problem(format!("{} must be {wanted}, not {}", self.path, self.node.words()))
     }
@@ -35,7 +35,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Nothing, if the value says so.
+    /// Returns `None` if the value is null.
     pub(crate) fn some(self) -> Option<Field<'a>> {
         if self.node.is_null() { None } else { Some(self) }
     }
@@ -111,7 +111,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// A text, with quotation marks or without.
+    /// A string, quoted or not.
     pub(crate) fn text(&self, wanted: &str) -> Result<&'a str, Problem> {
         match &self.node.value {
             Value::Scalar { text, .. } if !self.node.is_null() => Ok(text),
@@ -120,7 +120,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// A list of at most `most` items.
+    /// A list of at most `max` items.
     pub(crate) fn list(&self, wanted: &str, most: usize) -> Result<Vec<Field<'a>>, Problem> {
         match &self.node.value {
             Value::List(items) if items.len() > most => {
@@ -145,8 +145,7 @@ impl<'a> Field<'a> {
     }
 }
 
-/// The entries of a map, taken out one by one. [`finish`](Fields::finish) refuses those that
-/// nobody took.
+/// The entries of a map, read by key. [`finish`](Fields::finish) rejects keys that were never requested.
 pub(crate) struct Fields<'a> {
     entries: &'a [Entry],
     place: &'a Place,
@@ -155,7 +154,7 @@ pub(crate) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// No entries at all, for a map that isn't there.
+    /// An empty map, in place of an absent one.
     pub(crate) fn none(path: &str) -> Fields<'static> {
         Fields { entries: &[], place: &Place::Whole, path: path.into(), known: Vec::new() }
     }
@@ -178,7 +177,7 @@ impl<'a> Fields<'a> {
         Some(Field { node: &entry.value, path })
     }
 
-    /// The place of a key's value, or of the whole map.
+    /// The location of a key's value, or of the map if the key is absent.
     pub(crate) fn place(&self, key: &str) -> &'a Place {
         self.entries.iter().find(|entry| entry.key == key).map_or(self.place, |entry| &entry.value.place)
     }
@@ -188,8 +187,8 @@ impl<'a> Fields<'a> {
         self.entries.iter().any(|entry| entry.key == key)
     }
 
-    /// What a path such as `mix.cas` or `setup.0.run` leads to, as far as it leads, and whether that is all
-    /// the way.
+    /// Follows a path such as `mix.cas` or `setup.0.run`. Returns the deepest value reached and whether the whole path
+    /// exists.
     fn walk(&self, path: &str) -> (Option<&'a Located>, bool) {
         let mut found: Option<&'a Located> = None;
         for key in path.split('.') {
@@ -213,12 +212,12 @@ impl<'a> Fields<'a> {
         (found, true)
     }
 
-    /// Whether a path such as `mix.cas` leads to something.
+    /// Whether a path such as `mix.cas` exists.
     pub(crate) fn has_path(&self, path: &str) -> bool {
         self.walk(path).1
     }
 
-    /// The place of what a path leads to, as far as it leads; or of the whole map.
+    /// The location of the deepest existing value on a path, or of the map.
     pub(crate) fn place_of_path(&self, path: &str) -> &'a Place {
         self.walk(path).0.map_or(self.place, |located| &located.place)
     }
@@ -228,7 +227,7 @@ impl<'a> Fields<'a> {
         Problem::new(self.place(key), message)
     }
 
-    /// Refuses keys that were not asked for. `what` names the map, as in "target (paxos)".
+    /// Rejects keys that were never requested. `label` names the map, as in "target (paxos)".
     pub(crate) fn finish(&self, what: &str) -> Result<(), Problem> {
         match self.entries.iter().find(|entry| !self.known.contains(&entry.key.as_str())) {
             None => Ok(()),

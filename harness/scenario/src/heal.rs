@@ -1,20 +1,19 @@
-//! What is healed first.
+//! The order in which faults are healed.
 
-/// What is healed first when the main phase is over. Everything is healed in the end.
+/// The order of healing after the main phase. All faults are healed eventually.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Heal {
     /// Everything, at once.
     All,
-    /// A quorum of the nodes, drawn from the seed, which must serve before the rest, down or cut
-    /// off until then, is healed as well.
+    /// First a quorum drawn from the seed, which must serve while the other nodes are down or isolated; then the rest.
     Quorum,
 }
 
 impl Heal {
-    /// Both, with their names.
+    /// All variants with their names.
     pub(crate) const ALL: &'static [(&'static str, Heal)] = &[("all", Heal::All), ("quorum", Heal::Quorum)];
 
-    /// Its name: `all` or `quorum`.
+    /// The name in scenarios: `all` or `quorum`.
     pub fn name(self) -> &'static str {
         match self {
             Heal::All => "all",

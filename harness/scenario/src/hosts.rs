@@ -10,16 +10,16 @@ use crate::error::Problem;
 use crate::fields::Field;
 use crate::yaml::{map, optional};
 
-/// No target has more nodes.
+/// The maximum number of SSH destinations. No target has more nodes.
 const MOST_PLACES: usize = 1_000;
 
-/// What `hosts.network` can be.
+/// The values of `hosts.network`.
 const NETWORKS: &[(&str, Network)] = &[("overlay", Network::Overlay), ("host", Network::Host)];
 
-/// What `hosts.clocks` can be.
+/// The values of `hosts.clocks`.
 const CLOCKS: &[(&str, Whose)] = &[("process", Whose::Process), ("machine", Whose::Machine)];
 
-/// Each is told to a program of the user's, which must not take it for an option.
+/// Reads the `hosts` key. Images and destinations are passed to external programs, so they must not look like options.
 pub(crate) fn read_places(field: &Field<'_>, base: &Path) -> Result<Places, Problem> {
     let place = |field: &Field<'_>, what: &str| {
         let text = field.text(what)?;

@@ -1,13 +1,11 @@
-//! The scenario: which target, under which workload, with which faults, within which limits.
+//! Scenarios: a target, a workload, faults and limits.
 //!
-//! A scenario is a YAML file; [`Scenario::parse`] reads it, fills in every default, and refuses
-//! what can't be with an [`Error`] that names the place and the remedy. The command line's options
-//! are [`Override`]s on top of a file or of nothing. [`Scenario::to_yaml`] writes a scenario with
-//! every default spelled out.
+//! A scenario is a YAML file. [`Scenario::parse`] reads it, fills in the defaults and rejects invalid input with an
+//! [`Error`] that gives the location and a fix. Command-line options are [`Override`]s on a file or on an empty
+//! scenario. [`Scenario::to_yaml`] writes a scenario with all defaults explicit.
 //!
-//! Which targets and workloads there are and what can be chosen about them, it is told by
-//! [`Plugs`](duress_core::plugin::Plugs). This crate names none, and knows nothing of how a scenario is run;
-//! see `examples/` for scenarios with comments.
+//! The available targets, workloads and their options come from [`Plugs`](duress_core::plugin::Plugs). This crate
+//! depends on no particular plugin and does not run scenarios. See `examples/` for commented scenarios.
 //!
 //! ```
 //! use duress_core::plugin::Plugs;

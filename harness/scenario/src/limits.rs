@@ -14,32 +14,31 @@ use crate::{Heal, Target};
 
 const MAX_EVENTS: u64 = 50_000_000;
 
-/// What a run may cost, and what it must achieve.
+/// The resource limits and service requirements of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
     /// With fewer successful operations than this the verdict is unknown.
     pub min_ok: u64,
-    /// The least share of the main phase in which the target must serve, in percent; nothing is asked
-    /// for unless it is said.
+    /// The minimum availability during the main phase, in percent. Not checked by default.
     pub min_available: Option<f64>,
-    /// The longest that an operation may take that succeeds, likewise.
+    /// The maximum latency of a successful operation. Not checked by default.
     pub max_latency: Option<Duration>,
-    /// How many messages nodes may send for each operation, on average, likewise.
+    /// The maximum average number of node messages per operation. Not checked by default.
     pub max_messages: Option<f64>,
     /// How long the target may take to answer again when everything is healed.
     pub recovery: Duration,
-    /// What is healed first. Unless it is said, a run heals everything, and a hunt draws it for
-    /// each of its runs where the target has a [quorum](Target::quorum).
+    /// The order of healing. By default a run heals everything at once, and a hunt chooses per run if the target has a
+    /// [quorum](Target::quorum).
     pub heal: Option<Heal>,
     /// How long checking may take.
     pub check_time: Duration,
     /// How much memory checking may take, in MiB.
     pub check_memory_mb: u64,
-    /// How many events a history may have; the workload is ended when it has as many.
+    /// The maximum number of history events. Reaching it ends the workload.
     pub history_events: u64,
 }
 
-/// What can be said of limits. All that reads, writes and documents them goes by this.
+/// The declarations from which limits are read and documented.
 pub(crate) static LIMITS: &[Opt] = &[
     Opt::integer("min_ok", 0..=MAX_EVENTS, 10, "With fewer operations that succeeded, the verdict is unknown."),
     Opt::percent(
@@ -86,7 +85,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Limits as options, each within its bounds.
+    /// Builds limits from validated options.
     fn of(options: &Opts) -> Limits {
         Limits {
             min_ok: options.integer("min_ok"),

@@ -1,4 +1,4 @@
-//! What the command line sets, on top of a scenario file or of nothing.
+//! Command-line overrides of scenario keys.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::error::{Place, Problem, shown};
 /// A value for a dotted path of the scenario, from the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Override {
-    /// Where it goes: `target.failover`. Numbers lead into lists: `faults.0.lasts`.
+    /// A dotted path such as `target.failover`. Numbers index lists: `faults.0.lasts`.
     path: String,
     /// The value, as YAML.
     value: String,
@@ -18,7 +18,7 @@ pub struct Override {
 }
 
 impl Override {
-    /// What `--set key=value` sets.
+    /// Parses the argument of `--set key=value`.
     ///
     /// # Errors
     /// If there is no `=` or no key.
@@ -34,7 +34,7 @@ impl Override {
         }
     }
 
-    /// What the option `flag` (as in `--nodes`) with this value sets at `path`.
+    /// An override of `path` that comes from an option `flag` such as `--nodes`.
     pub fn option(flag: &str, path: &str, value: &str) -> Override {
         Override { path: path.into(), value: value.into(), typed: format!("{flag} {}", shown(value)).into() }
     }
@@ -74,7 +74,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// What the options set, in the order in which it takes effect: `--set` last.
+    /// Converts the options to overrides in order of application, with `--set` last.
     ///
     /// # Errors
     /// If a `--set` is not an assignment.
@@ -98,7 +98,7 @@ impl Options {
         ];
         let options = options.iter().filter_map(|(flag, path, value)| {
             let value = value.as_ref()?;
-            // A typed value is a value, whatever YAML would make of an empty one.
+            // Quote an empty argument, which YAML would read as null.
             let value = if value.trim().is_empty() { "''" } else { value };
             Some(Ok(Override::option(flag, path, value)))
         });

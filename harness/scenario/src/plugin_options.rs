@@ -1,4 +1,4 @@
-//! Options of plugs in a file: read, filled in and written as they are declared.
+//! Reads and writes plugin options according to their declarations.
 
 use duress_core::plugin::{Draft, Facts, Kind, NO_BUG, Opt, Opts, Plugs, Value};
 use serde_yaml::Value as Yaml;
@@ -10,8 +10,8 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::yaml::{list, map, map_of, time};
 
-/// Reads which plug is meant and what is said about it: a name alone, or a map with a `kind`.
-/// `wanted` says so in words; what is meant by no name comes first.
+/// Reads a plugin selection: a bare name, or a map with `kind` and options. `expected` describes this for errors. The
+/// first plugin in `known` is the default.
 pub(crate) fn named<'a, P: Copy, R>(
     field: &Field<'a>,
     known: &[(&str, P)],
@@ -33,26 +33,26 @@ pub(crate) fn named<'a, P: Copy, R>(
     read(plug, fields)
 }
 
-/// No list of a plug's options is longer.
+/// The maximum length of a list option.
 const MOST: usize = 1_000;
 
-/// What options are read with.
+/// The context for reading a plugin's options.
 pub(crate) struct Reader<'a> {
-    /// The plug's name.
+    /// The plugin's name.
     pub(crate) plug: &'static str,
-    /// Its options.
+    /// The plugin's option declarations.
     pub(crate) options: &'static [Opt],
     /// The facts of the target that a workload is for.
     pub(crate) facts: Option<&'a Facts>,
-    /// Its bugs.
+    /// The plugin's planted bugs.
     pub(crate) bugs: Vec<&'static str>,
-    /// What else there is.
+    /// All registered plugins.
     pub(crate) plugs: &'a Plugs<'a>,
     pub(crate) origin: Origin,
 }
 
 impl Reader<'_> {
-    /// The options that are given, and defaults for the others. Unknown ones are not looked for.
+    /// Reads the given options and fills in defaults. Does not check for unknown keys.
     pub(crate) fn read(&self, fields: &mut Fields<'_>) -> Result<Opts, Problem> {
         let mut draft = Draft::new(self.options, self.facts);
         for option in self.options {
@@ -94,7 +94,7 @@ impl Reader<'_> {
                 }
                 Value::Text(text.into())
             }
-            // Whoever writes a map of weights gives them all; what is left out is left out.
+            // An explicit map of weights is complete: omitted weights are zero.
             Kind::Weights { .. } => self.weights(option, field, &[])?,
             Kind::Bug => self.bug(field)?,
             Kind::Words => {
@@ -119,7 +119,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Weights; of those that aren't given, the others, or none.
+    /// Reads weights. Omitted ones come from `others`, or are zero.
     fn weights(&self, option: &Opt, field: &Field<'_>, others: &[u64]) -> Result<Value, Problem> {
         let Kind::Weights { names, most } = option.kind else { return Err(field.mismatch("weights")) };
         let mut fields = field.fields(&format!("a map of weights, such as {}", self.example(option, names)))?;
@@ -132,7 +132,7 @@ impl Reader<'_> {
         Ok(Value::Weights(weights))
     }
 
-    /// Options in an option.
+    /// Reads nested options.
     fn inner(&self, options: &'static [Opt], field: &Field<'_>) -> Result<Opts, Problem> {
         let reader = Reader { options, bugs: Vec::new(), ..*self };
         let mut fields = field.fields("a map")?;
@@ -141,7 +141,7 @@ impl Reader<'_> {
         Ok(read)
     }
 
-    /// A map whose keys are the user's to choose.
+    /// Reads a map with user-defined keys.
     fn named<T>(
         &self,
         field: &Field<'_>,
@@ -152,7 +152,7 @@ impl Reader<'_> {
         fields.all().map(|(entry, field)| Ok((entry.key.as_str().into(), read(&field)?))).collect()
     }
 
-    /// What weights usually are, as they would be written.
+    /// Formats the default weights as an example.
     fn example(&self, option: &Opt, names: &[&str]) -> String {
         let usual = Opts::usual(self.options);
         let weights = usual.weights(option.name).iter().zip(names).map(|(weight, name)| format!("{name}: {weight}"));
@@ -177,7 +177,7 @@ impl Reader<'_> {
     }
 }
 
-/// A problem that a plug has with its options, where the option stands that is to blame.
+/// Attaches a plugin's validation error to the location of the offending option.
 pub(crate) fn located(problem: duress_core::plugin::Problem, fields: &Fields<'_>) -> Problem {
     let duress_core::plugin::Problem { options, message, suggestion } = problem;
     let given = options.iter().find(|path| fields.has_path(path)).or(options.last());
@@ -188,7 +188,7 @@ pub(crate) fn located(problem: duress_core::plugin::Problem, fields: &Fields<'_>
     }
 }
 
-/// A plug with every option spelled out.
+/// Writes a plugin with all options explicit.
 pub(crate) fn write(plug: &'static str, options: &Opts) -> Yaml {
     map_of(std::iter::once(("kind", plug.into())).chain(written(options)))
 }

@@ -8,7 +8,7 @@ use duress_fault::{Kind, On};
 use crate::faults::effects;
 use crate::limits::LIMITS;
 
-/// A key: its name, what it can be, what it is unless it is given, and what it is for.
+/// A key's name, allowed values, default and description.
 type Key = (&'static str, &'static str, &'static str, &'static str);
 
 /// The keys of a scenario.

@@ -18,29 +18,29 @@ use crate::origin::Origin;
 use crate::yaml::{map_of, optional, time};
 use crate::{Checker, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
 
-/// What is run, and within which limits.
+/// A complete description of a test.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// Its name: letters, digits, `-`, `_` and `.`; the file's name unless given.
+    /// The name: letters, digits, `-`, `_` and `.`. Defaults to the file's name.
     pub name: String,
     /// The system under test.
     pub target: Target,
-    /// What is asked of it.
+    /// The operations that clients perform.
     pub workload: Workload,
     /// How many client hosts there are: `c1`, `c2`, …. Clients are spread over them.
     pub clients: u16,
     /// How long operations are invoked and faults injected.
     pub time: Duration,
-    /// Where nodes are wanted, for worlds that have a choice.
+    /// The placement of nodes, for backends that offer a choice.
     pub hosts: Places,
-    /// What is done to it.
+    /// The faults to inject.
     pub faults: Faults,
-    /// What the answers are judged by; the workload's own judges unless it is said. That faults are
-    /// proven, that enough succeeded and that one node led at a time is always judged besides.
+    /// The checkers; `None` selects the workload's own. Fault verification, the minimum of successful operations and
+    /// single leadership are always checked as well.
     pub checkers: Option<Vec<Checker>>,
     /// Changes to the patterns that the logs of nodes are searched for.
     pub log_patterns: LogPatterns,
-    /// What a run may cost, and what it must achieve.
+    /// The resource limits and service requirements.
     pub limits: Limits,
     /// Fixes every choice; drawn anew for each run if absent.
     pub seed: Option<u64>,
@@ -54,11 +54,10 @@ const SECOND: Duration = Duration::from_secs(1);
 const NAMELESS: &str = "command-line";
 
 impl Scenario {
-    /// Reads a scenario file's text, with what the command line sets on top of it. `file` is the
-    /// file's name, for messages and for the scenario's name.
+    /// Parses a scenario and applies command-line overrides. `file` is used for messages and the default name.
     ///
     /// # Errors
-    /// If the text is not a scenario, or asks for what can't be.
+    /// If the text is not a valid scenario.
     pub fn parse(text: &str, file: &str, overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
         Scenario::parse_from(Origin::User, text, file, overrides, plugs)
     }
@@ -89,7 +88,7 @@ impl Scenario {
                 let problem = Problem::new(&start, "the scenario is empty");
                 return Err(problem.suggest(least(plugs)));
             }
-            // What isn't a map is refused below, in words of its own.
+            // A root that is not a map gets its own error below.
             if let document::Value::Map(_) = root.value {
                 overrides.iter().try_for_each(|one| one.apply(&mut root))?;
             }
@@ -106,10 +105,10 @@ impl Scenario {
         read().map_err(|problem: Problem| problem.locate(file, text))
     }
 
-    /// Reads a scenario file's bytes, which must be UTF-8; otherwise like [`parse`](Scenario::parse).
+    /// Like [`parse`](Scenario::parse), for bytes that must be UTF-8.
     ///
     /// # Errors
-    /// If the bytes are not a scenario's text, or ask for what can't be.
+    /// If the bytes are not UTF-8 or not a valid scenario.
     pub fn parse_bytes(bytes: &[u8], file: &str, overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
         match std::str::from_utf8(bytes) {
             Ok(text) => Scenario::parse(text, file, overrides, plugs),
@@ -123,11 +122,10 @@ impl Scenario {
         }
     }
 
-    /// Reads one fault of this scenario, as [`fault_to_yaml`](crate::fault_to_yaml) wrote it: its kind
-    /// and what belongs to it. `file` is for messages.
+    /// Parses one fault in the format of [`fault_to_yaml`](crate::fault_to_yaml). `file` is used for messages.
     ///
     /// # Errors
-    /// If it is none, or can't be done in this scenario.
+    /// If the text is not a fault, or the fault is invalid in this scenario.
     pub fn fault(&self, text: &str, file: &str) -> Result<Fault, Error> {
         self.fault_from(Origin::User, text, file)
     }
@@ -156,19 +154,19 @@ impl Scenario {
         read().map_err(|problem: Problem| problem.locate(file, text))
     }
 
-    /// The scenario that the command line alone describes; the first target under the first workload
-    /// and all kinds of faults, unless it says otherwise.
+    /// Builds a scenario from command-line options alone. The defaults are the first target, the first workload and the
+    /// default fault plan.
     ///
     /// # Errors
-    /// If the options ask for what can't be.
+    /// If the options are invalid.
     pub fn from_options(options: &Options, plugs: &Plugs<'_>) -> Result<Scenario, Error> {
         Scenario::from_overrides(&options.overrides()?, plugs)
     }
 
-    /// Like [`from_options`](Scenario::from_options), with the options taken apart already.
+    /// Like [`from_options`](Scenario::from_options), for options already converted to overrides.
     ///
     /// # Errors
-    /// If they ask for what can't be.
+    /// If the overrides are invalid.
     pub fn from_overrides(overrides: &[Override], plugs: &Plugs<'_>) -> Result<Scenario, Error> {
         let read = || {
             let mut root = Located { place: Place::Whole, value: document::Value::Map(Vec::new()) };
@@ -197,7 +195,7 @@ impl Scenario {
         self.faults.schedule(seed, self.time)
     }
 
-    /// How many nodes are healed first and must serve then, if that is asked for.
+    /// The size of the quorum that is healed first and must then serve, if requested.
     pub fn heal_first(&self) -> Option<usize> {
         match self.limits.heal {
             Some(Heal::Quorum) => self.target.quorum().map(usize::from),
@@ -220,14 +218,14 @@ impl Scenario {
         [self.node_names(), self.client_names()].concat()
     }
 
-    /// Whether a file can say this: what was changed in memory may be out of bounds.
+    /// Whether the scenario survives a round trip through YAML. Values changed in memory may be out of bounds.
     pub fn can_be_written(&self) -> bool {
         let judges: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plug).collect();
         let plugs = Plugs { targets: &[self.target.plug], workloads: &[self.workload.plug], judges: &judges };
         Scenario::parse(&self.to_yaml(), "candidate", &[], &plugs).as_ref() == Ok(self)
     }
 
-    /// Files that it names are meant from `base`.
+    /// Relative paths are resolved against `base`.
     fn read(root: &Located, name: &str, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Scenario, Problem> {
         let mut fields = match &root.value {
             document::Value::Map(_) => Field { node: root, path: String::new() }.fields("a map")?,
@@ -247,7 +245,7 @@ impl Scenario {
         let log_patterns = fields.get("log_patterns").and_then(Field::some);
         let limits = fields.get("limits");
         let seed = fields.get("seed");
-        // Before anything else: a misspelt key must not look like its own absence.
+        // Check this first, so that a misspelt key is not reported as missing.
         fields.finish("the scenario")?;
         let name = given_name.map_or(Ok(name.to_string()), |field| read_name(&field))?;
         let target = match target {
@@ -257,7 +255,7 @@ impl Scenario {
         let workload = Workload::read(workload.as_ref(), &target, plugs, origin)?;
         let time = time.map_or(Ok(Duration::from_secs(30)), |field| field.duration(SECOND..=DAY))?;
         let hosts = hosts.map_or(Ok(Places::default()), |field| read_places(&field, base))?;
-        // On the hosts' own network they are where this program is, which is one host.
+        // On the hosts' own network, all clients run on the controller's host.
         let usual = if hosts.network == Network::Host { 1 } else { 2 };
         let clients = clients.map_or(Ok(usual), |field| field.integer(1..=MAX_CLIENTS.into()).map(|n| n as u16))?;
         let holding = plugs.workloads.iter().find(|workload| workload.holds()).map(|workload| workload.name());
@@ -293,12 +291,12 @@ impl Scenario {
         // Most scenarios set neither of these keys.
         let is_omitted = |key: &str, value: &Value| matches!(key, "hosts" | "log_patterns") && value.is_null();
         let value = map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)));
-        // Strings, numbers, lists and maps with string keys: nothing that YAML can't say.
+        // YAML can represent any strings, numbers, lists and maps with string keys.
         serde_yaml::to_string(&value).expect("a scenario can be written as YAML")
     }
 }
 
-/// The least that a scenario must say.
+/// A suggestion that shows the minimal scenario.
 fn least(plugs: &Plugs<'_>) -> String {
     format!("write at least `target: {}`", plugs.targets.first().map_or("NAME", |plug| plug.name()))
 }
@@ -309,7 +307,7 @@ fn fits_a_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
-/// A name that can be a directory's, from a file's.
+/// Turns a file stem into a valid directory name.
 fn name_from(stem: &str) -> String {
     let name: String = stem.chars().take(LONGEST_NAME).map(|c| if fits_a_name(c) { c } else { '-' }).collect();
     let name = name.trim_start_matches('.');

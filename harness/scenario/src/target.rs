@@ -1,4 +1,4 @@
-//! The system under test: a plug, what was chosen about it, and what follows from that.
+//! The `target` key: a plugin, its options and the properties derived from them.
 
 use std::fmt;
 use std::path::Path;
@@ -14,19 +14,19 @@ use crate::plugin_options::{self, Reader};
 /// The system under test.
 #[derive(Clone)]
 pub struct Target {
-    /// What it is.
+    /// The target plugin.
     pub plug: &'static dyn duress_core::plugin::Target,
-    /// What was chosen about it.
+    /// The configured options.
     options: Opts,
-    /// What follows from that.
+    /// The properties derived from the options.
     facts: Facts,
 }
 
 impl Target {
-    /// A target with these options.
+    /// Creates a target with these options.
     ///
     /// # Errors
-    /// If they don't go together.
+    /// If the options are inconsistent.
     pub fn new(
         plug: &'static dyn duress_core::plugin::Target,
         options: Opts,
@@ -35,12 +35,12 @@ impl Target {
         Ok(Target { plug, options, facts })
     }
 
-    /// What was chosen about it.
+    /// The configured options.
     pub fn options(&self) -> &Opts {
         &self.options
     }
 
-    /// What it consists of, promises and assumes.
+    /// The target's node groups, guarantees and assumptions.
     pub fn facts(&self) -> &Facts {
         &self.facts
     }
@@ -50,34 +50,33 @@ impl Target {
         self.plug.name()
     }
 
-    /// How many nodes it has.
+    /// The number of nodes.
     pub fn nodes(&self) -> u16 {
         self.facts.nodes()
     }
 
-    /// Whether one of its nodes leads.
+    /// Whether the target has a leader.
     pub fn leads(&self) -> bool {
         self.facts.leads
     }
 
-    /// The least number of nodes with which it promises to serve, whichever they are; see
-    /// [`Facts::quorum`].
+    /// The smallest number such that any set of that many nodes is guaranteed to serve; see [`Facts::quorum`].
     pub fn quorum(&self) -> Option<u16> {
         self.facts.quorum
     }
 
-    /// How long its clients wait for a node's answer before they ask another.
+    /// How long clients wait for a node's reply before trying another node.
     pub fn attempt_timeout(&self) -> Duration {
         self.facts.attempt_timeout
     }
 
-    /// The bug that is planted in it.
+    /// The planted bug, if any.
     pub fn bug(&self) -> Option<Bug> {
         self.plug.bug(&self.options)
     }
 
-    /// The same target with so many servers; options that must not be more than that follow it down.
-    /// `None` if it can't be so.
+    /// A copy with `nodes` servers, lowering the options that are bounded by that number. `None` if the result is
+    /// invalid.
     pub fn with_nodes(&self, nodes: u16) -> Option<Target> {
         let option = self.facts.groups.iter().find(|group| group.serves)?.option?;
         let mut options = self.options.clone();
@@ -92,7 +91,7 @@ impl Target {
         Target::new(self.plug, options).ok()
     }
 
-    /// The same target with other values of some options. `None` if they don't go together.
+    /// A copy with some options changed. `None` if the result is invalid.
     fn with(&self, changes: &[(&'static str, Value)]) -> Option<Target> {
         let mut options = self.options.clone();
         for (name, value) in changes {
@@ -101,9 +100,9 @@ impl Target {
         Target::new(self.plug, options).ok()
     }
 
-    /// The same target, with other values of options that [may be drawn](duress_core::plugin::Opt::hunted) and
-    /// are what they usually are. `draw` gives a value for each from the bounds, or leaves it alone. The
-    /// same target if they don't go together.
+    /// A copy with new values for the [randomizable](duress_core::plugin::Opt::hunted) options that are at their
+    /// defaults. `draw` picks a value within the bounds, or returns `None` to keep it. Returns an unchanged copy if the
+    /// result is invalid.
     pub fn draw(&self, mut draw: impl FnMut(&'static str, (u64, u64)) -> Option<u64>) -> Target {
         let mut changes = Vec::new();
         for (option, value) in self.options.iter() {
@@ -121,8 +120,7 @@ impl Target {
         if changes.is_empty() { self.clone() } else { self.with(&changes).unwrap_or_else(|| self.clone()) }
     }
 
-    /// The options that hunts change and in which this target is unlike `other`, which is of the same
-    /// kind.
+    /// The options that hunts vary and that differ from `other`, a target of the same kind.
     pub fn unlike(&self, other: &Target) -> Vec<&'static str> {
         let changed = |option: &duress_core::plugin::Opt| option.hunted.is_some() || option.shrink == Shrink::Less;
         let both = self.options.iter().zip(other.options.iter());
@@ -131,13 +129,13 @@ impl Target {
             .collect()
     }
 
-    /// The same target, but like `other` in this option. `None` if it can't be so.
+    /// A copy with one option taken from `other`. `None` if the result is invalid.
     pub fn like(&self, other: &Target, name: &'static str) -> Option<Target> {
         self.with(&[(name, other.options.get(name).clone())])
     }
 
-    /// The same target where everything that happens every so many times ([`Shrink::Less`]) happens every
-    /// `most` times at least. `None` if that is so already, or can't be.
+    /// A copy with every period option ([`Shrink::Less`]) capped at `max`. `None` if nothing changes or the result is
+    /// invalid.
     pub fn with_less(&self, most: u64) -> Option<Target> {
         let less = self.options.iter().filter_map(|(option, value)| match (option.shrink, value) {
             (Shrink::Less, Value::Integer(number)) if *number > most => {
@@ -149,7 +147,7 @@ impl Target {
         if less.is_empty() { None } else { self.with(&less) }
     }
 
-    /// Reads what is said of it. Its files and directories are meant from `base`.
+    /// Reads the `target` key. Relative paths are resolved against `base`.
     pub(crate) fn read(field: &Field<'_>, plugs: &Plugs<'_>, base: &Path, origin: Origin) -> Result<Target, Problem> {
         let known: Vec<_> = plugs.targets.iter().map(|plug| (plug.name(), *plug)).collect();
         plugin_options::named(field, &known, "the name of a target or a map", |plug, fields| {
@@ -157,7 +155,7 @@ impl Target {
         })
     }
 
-    /// What is meant where nothing is said.
+    /// The target used when none is given.
     pub(crate) fn usual(plugs: &Plugs<'_>, base: &Path) -> Result<Target, Problem> {
         match plugs.targets.first() {
             Some(plug) => Target::of(*plug, Fields::none("target"), plugs, base, Origin::User),

@@ -1,4 +1,4 @@
-//! What is asked of the target: a plug, and what was chosen about it.
+//! The `workload` key: a plugin and its options.
 
 use std::fmt;
 
@@ -10,12 +10,12 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::plugin_options::{self, Reader};
 
-/// What is asked of the target.
+/// A workload selected by a scenario, with its options.
 #[derive(Clone)]
 pub struct Workload {
-    /// What it is.
+    /// The workload plugin.
     pub plug: &'static dyn duress_core::plugin::Workload,
-    /// What was chosen about it.
+    /// The configured options.
     pub options: Opts,
 }
 
@@ -25,17 +25,17 @@ impl Workload {
         self.plug.name()
     }
 
-    /// How many clients work side by side.
+    /// The number of concurrent clients.
     pub fn concurrency(&self) -> u16 {
         self.options.integer(CONCURRENCY) as u16
     }
 
-    /// As many clients as that, or as many as there can be. Rates stay what they were.
+    /// Sets the concurrency, clamped to its bounds. Rates are unchanged.
     pub fn set_concurrency(&mut self, count: u16) {
         self.set_within(CONCURRENCY, count.into());
     }
 
-    /// Whether the workload goes at a pace of its own: nobody can give it a rate.
+    /// Whether the workload paces itself and so has no rate option.
     pub fn has_own_pace(&self) -> bool {
         !self.options.has(RATE)
     }
@@ -45,10 +45,10 @@ impl Workload {
         self.options.has(RATE).then(|| self.options.maybe_number(RATE)).flatten()
     }
 
-    /// Changes that, if the workload's pace can be chosen.
+    /// Sets the rate, if the workload has one.
     pub fn set_rate(&mut self, rate: Option<f64>) {
         if self.options.has(RATE) {
-            // One out of bounds can't be written either, and is found out by who tries that.
+            // A rate that is out of bounds is ignored.
             let _ = self.options.set(RATE, rate.map_or(Value::Nothing, Value::Number));
         }
     }
@@ -58,28 +58,27 @@ impl Workload {
         self.options.has(OPS).then(|| self.options.maybe_integer(OPS)).flatten()
     }
 
-    /// At most so many operations in all.
+    /// Caps the total number of operations.
     pub fn limit_ops(&mut self, most: u64) {
         if self.options.has(OPS) {
             self.set_within(OPS, self.ops().map_or(most, |ops| ops.min(most)));
         }
     }
 
-    /// As many operations as time allows; at least so many, where a number must be given.
+    /// Removes the operation limit or, if the workload requires one, raises it to at least `min`.
     pub fn free_ops(&mut self, least: u64) {
         if self.options.has(OPS) && self.options.set(OPS, Value::Nothing).is_err() {
             self.set_within(OPS, self.ops().unwrap_or_default().max(least));
         }
     }
 
-    /// How many registers, locks or the like there are: of what a few are as good as many. One, if
-    /// it isn't to be chosen.
+    /// The total number of registers, locks or similar objects; 1 if that is not configurable.
     pub fn keys(&self) -> u64 {
         let few: Vec<u64> = self.few().into_iter().map(|(_, count)| count).collect();
         if few.is_empty() { 1 } else { few.iter().sum() }
     }
 
-    /// The options of which a few are as good as many, and what they are.
+    /// The object-count options ([`Shrink::Few`]) and their values.
     pub fn few(&self) -> Vec<(&'static str, u64)> {
         let few = self.options.iter().filter_map(|(option, value)| match (option.shrink, value) {
             (Shrink::Few, Value::Integer(count)) => Some((option.name, *count)),
@@ -88,16 +87,16 @@ impl Workload {
         few.collect()
     }
 
-    /// Whether what its clients hold is protected by fencing tokens.
+    /// Whether locks are protected by fencing tokens.
     pub fn fencing(&self) -> bool {
         self.plug.fences(&self.options)
     }
 
-    /// Changes a whole number, to what is nearest within its bounds.
+    /// Sets an integer option, clamped to its bounds.
     pub fn set_within(&mut self, name: &'static str, number: u64) {
         let kind = self.options.iter().find(|(option, _)| option.name == name).map(|(option, _)| option.kind);
         if let Some(Kind::Integer { least, most }) = kind {
-            // It is within its bounds now.
+            // The clamped value is always valid.
             let _ = self.options.set(name, Value::Integer(number.clamp(least, most)));
         }
     }
@@ -115,7 +114,7 @@ impl Workload {
                 plugin_options::named(field, &known, "the name of a workload or a map", of)
             }
             (None, Some(usual)) => {
-                // The first that the target serves.
+                // Default to the first workload that the target supports.
                 let served = plugs.workloads.iter().find_map(|plug| of(*plug, Fields::none("workload")).ok());
                 served.map_or_else(|| of(*usual, Fields::none("workload")), Ok)
             }

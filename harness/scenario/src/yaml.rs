@@ -11,7 +11,7 @@ pub(crate) fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
     map_of(entries)
 }
 
-/// The same, of as many entries as there are.
+/// Like [`map`], for any number of entries.
 pub(crate) fn map_of<'a>(entries: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     Value::Mapping(entries.into_iter().map(|(key, value)| (Value::from(key), value)).collect::<Mapping>())
 }

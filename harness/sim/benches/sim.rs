@@ -1,11 +1,11 @@
-//! How fast the simulator is: short runs per second, events per second, and virtual time against
-//! real time; and what memory many runs take. All figures are for one core.
+//! Single-core benchmarks of the simulator: short runs per second, events per second, virtual time relative to real
+//! time, and memory use over many runs.
 //!
 //! `cargo bench -p duress-sim --bench sim [-- short checked long] [--runs N]`
 //!
-//! With `--runs`, each measurement is of so many runs, whatever that takes: for counting
-//! instructions. `-- memory` is only measured if asked for: it shows the process's memory after
-//! 1000, 10,000, … short runs with every checker, up to `--runs` (a million, unless told).
+//! `--runs` fixes the number of runs instead of the duration, for counting instructions. `-- memory` runs only on
+//! request. It prints the resident memory after 1000, 10,000, … short runs with every checker, up to `--runs` (default:
+//! one million).
 
 #[path = "../tests/it/support.rs"]
 mod support;
@@ -26,7 +26,7 @@ struct Measured {
     operations: u64,
     simulated: Duration,
     took: Duration,
-    /// All trace hashes taken together: changes that are to change nothing leave it as it is.
+    /// The XOR of all trace hashes. Behaviour-preserving changes must not alter it.
     hash: u64,
 }
 
@@ -73,18 +73,18 @@ fn measure(runs: Option<u64>, mut run: impl FnMut(u64) -> (Stats, u64)) -> Measu
             break;
         }
     }
-    // On a machine that others use, too, time on the processor is the fairer measure.
+    // CPU time is the fairer measure on a shared machine.
     measured.took = cpu_time().zip(cpu).map_or(began.elapsed(), |(after, before)| after - before);
     measured
 }
 
-/// This process's time on a processor, where the system tells (Linux).
+/// The CPU time of this process (Linux only).
 fn cpu_time() -> Option<Duration> {
     let told = std::fs::read_to_string("/proc/self/schedstat").ok()?;
     Some(Duration::from_nanos(told.split_whitespace().next()?.parse().ok()?))
 }
 
-/// This process's memory now, in KiB, where the system tells (Linux).
+/// The resident memory of this process, in KiB (Linux only).
 fn resident() -> Option<u64> {
     let told = std::fs::read_to_string("/proc/self/status").ok()?;
     told.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.trim().strip_suffix("kB")?.trim().parse().ok()

@@ -1,5 +1,4 @@
-//! Requests and answers on their way between client hosts and nodes, as over HTTP connections that
-//! are kept and used again.
+//! Requests and responses in transit between client hosts and nodes, modelled on HTTP keep-alive connections.
 
 use crate::erased::Held;
 use crate::event::{ClientInput, Event, NodeInput};
@@ -27,7 +26,7 @@ impl Running<'_> {
             let Some(request) = self.asked(seat, node, life) else { return };
             return self.send_request_again(node as u16, seat, attempt, life, 0, request);
         }
-        // The host has told of every connection to an earlier life that it is gone.
+        // The host has reset all connections to earlier incarnations.
         idle.count = 0;
         let gives_up = within.min(CONNECT);
         if !self.s.links.passes(host, node) || !back {
@@ -38,7 +37,7 @@ impl Running<'_> {
         if fate.reset {
             return self.after(2 * way, Event::Client { seat, attempt, input: ClientInput::NotSent });
         }
-        // A handshake that was lost is repeated after a second.
+        // A lost handshake is retransmitted only after a second.
         if fate.lost || 2 * way + fate.later > gives_up {
             return self.after(gives_up, Event::Client { seat, attempt, input: ClientInput::NotSent });
         }
@@ -47,10 +46,10 @@ impl Running<'_> {
         }
         let Some(request) = self.asked(seat, node, life) else { return };
         if !self.s.nodes[node].wants.connects() {
-            // The host takes the connection and the request, and the process never sees them.
+            // The kernel accepts the connection and the request, but the process never sees them.
             return self.fleet.free(request);
         }
-        // There, back, and there again: the connection is made first.
+        // The handshake takes one round trip before the request is sent.
         let made = 2 * way + fate.later;
         let link = self.s.links.link(host, node);
         let number = if self.s.links.harms.none() { 0 } else { self.s.links.number(link) };
@@ -67,21 +66,21 @@ impl Running<'_> {
         self.after(made + way + fate.later, Event::Node { node: node as u16, input });
     }
 
-    /// There is a connection to a life of a node. Returns what is to be sent on it.
+    /// Records that the attempt is connected to an incarnation of a node. Returns the request to send.
     fn asked(&mut self, seat: u32, node: usize, life: u32) -> Option<Held> {
         let doing = self.s.seats[seat as usize].doing.as_mut()?;
         doing.asked = Some((node, life));
         Some(self.fleet.copy(doing.request.as_ref()?))
     }
 
-    /// A request leaves on a connection. If the link is cut, the system sends it again after a
-    /// while, even if the client has given it up by then.
+    /// Transmits a request on a connection. If the link is cut, the kernel retransmits it later, even after the client
+    /// has given up.
     pub(crate) fn send_request_again(&mut self, to: u16, seat: u32, attempt: u32, life: u32, tries: u8, request: Held) {
         let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].session.client;
         if self.s.links.passes(host, usize::from(to)) {
             let (takes, fate) = self.travel(host, usize::from(to), &request);
             if fate.reset || fate.damaged {
-                // Damage is found out by a checksum, and the connection is closed.
+                // A checksum detects the corruption, and the connection is closed.
                 self.fleet.free(request);
                 return self.client_lost(seat, attempt, 2 * takes);
             }
@@ -97,7 +96,7 @@ impl Running<'_> {
         }
     }
 
-    /// How long something takes to travel between a client host and a node, and what it meets.
+    /// The latency and the fate of a packet between a client host and a node.
     fn travel(&mut self, from: usize, to: usize, what: &Held) -> (u64, Fate) {
         let takes = self.latency(from, to);
         if self.s.links.harms.none() {
@@ -109,9 +108,9 @@ impl Running<'_> {
         (takes + fate.later, fate)
     }
 
-    /// An answer leaves on a connection; likewise.
+    /// Transmits a response on a connection, with the same retransmissions as a request.
     pub(crate) fn send_answer(&mut self, from: u16, seat: u32, attempt: u32, tries: u8, response: Held) {
-        // Nobody waits for an answer to an attempt that was given up: its connection is closed.
+        // An abandoned attempt has closed its connection.
         let waiting = |seat: &&Seat| seat.attempt & 0xffff == attempt & 0xffff;
         let Some(state) = self.s.seats.get(seat as usize).filter(waiting) else {
             return self.fleet.free(response);
@@ -135,7 +134,7 @@ impl Running<'_> {
         }
     }
 
-    /// A request has reached a host where no process (or another one) is: its connection is reset.
+    /// Resets the connection of a request whose receiving process has exited or been replaced.
     pub(crate) fn refuse_connection(&mut self, node: u16, seat: u32, attempt: u32) {
         let host = self.plan.course.nodes.len() + self.s.seats[seat as usize].session.client;
         if self.s.links.passes(usize::from(node), host) {
@@ -144,7 +143,7 @@ impl Running<'_> {
         }
     }
 
-    /// A node's process is gone: those who wait for its answers hear of it, if they can.
+    /// Resets the connections of all reachable clients that wait for a node that has exited.
     pub(crate) fn reset_attempts(&mut self, node: u16) {
         for seat in 0..self.s.seats.len() {
             let state = &self.s.seats[seat];
@@ -160,7 +159,7 @@ impl Running<'_> {
     }
 }
 
-/// How long until a packet is sent again that has been sent so often.
+/// The delay before the next retransmission after `tries` earlier ones.
 fn resend_pause(tries: u8) -> Option<u64> {
     let at = *RESEND_CLIENT.get(usize::from(tries))?;
     let before = tries.checked_sub(1).map_or(0, |before| RESEND_CLIENT[usize::from(before)]);

@@ -1,9 +1,8 @@
-//! Clients: seats that carry out operations from client hosts.
+//! Simulated clients: slots that perform operations from client hosts.
 //!
-//! What the real harness and its client hosts do, step by step: the same [`Call`] decides whom to
-//! ask and what may be concluded, the same [`ClientMachine`] does the client's own part, and a host
-//! that stands still gets everything when it goes on. How requests and answers travel is told in
-//! [`crate::calls`].
+//! They mirror the real harness and its client hosts. The same [`Call`] picks nodes and classifies outcomes, and the
+//! same [`ClientMachine`] runs the client-side logic. A paused host receives its queued inputs when it resumes. See
+//! [`crate::calls`] for the transport.
 
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ use crate::plan::nanos;
 use crate::slot::{Doing, Purpose, Seat};
 use crate::state::{Running, kind};
 
-/// What an answer means for a call; the call needs to know no more of it.
+/// A response reduced to its disposition, which is all that a call needs.
 struct Heard(Disposition);
 
 impl Answer for Heard {
@@ -32,7 +31,7 @@ impl Answer for Heard {
 }
 
 impl Running<'_> {
-    /// A seat with a new process.
+    /// Creates a slot with a new process.
     pub(crate) fn extra_seat(&mut self, purpose: Purpose, client: usize, node: usize) -> u32 {
         let session = self.sessions.open(client, node);
         self.new_seat(purpose, session)
@@ -57,7 +56,7 @@ impl Running<'_> {
         Duration::from_nanos(self.s.now - self.s.main_began)
     }
 
-    /// A slot that is free asks what to do.
+    /// Gets the next operation for an idle slot from the generator.
     pub(crate) fn ask_slot(&mut self, seat: u32) {
         if !self.in_main() {
             return self.slot_done();
@@ -108,7 +107,7 @@ impl Running<'_> {
         self.at((invoked + patience).max(self.s.now), Event::Patience { seat, operation });
     }
 
-    /// The harness has waited long enough for a client host.
+    /// Times out an operation that its client host has not completed.
     pub(crate) fn patience_over(&mut self, seat: u32, operation: u64) {
         let state = &mut self.s.seats[seat as usize];
         if state.operations == operation && state.doing.is_some() {
@@ -116,7 +115,7 @@ impl Running<'_> {
         }
     }
 
-    /// A client host stops in its tracks.
+    /// Pauses a client host.
     pub(crate) fn stop_client(&mut self, client: usize) {
         self.s.hosts[client].stopped = true;
         for seat in 0..self.s.seats.len() {
@@ -128,7 +127,7 @@ impl Running<'_> {
         }
     }
 
-    /// A client host goes on, and gets what came meanwhile.
+    /// Resumes a client host and delivers its queued inputs.
     pub(crate) fn resume_client(&mut self, client: usize) {
         self.s.hosts[client].stopped = false;
         while let Some((seat, attempt, input)) = self.s.hosts[client].inbox.pop_front() {
@@ -161,7 +160,7 @@ impl Running<'_> {
             ClientInput::Worked => return self.worked(seat),
             ClientInput::Timeout if !doing.waiting => return,
             ClientInput::Timeout if now < state.timeout_at => return self.arm(seat),
-            // Time is up before there was a connection.
+            // The attempt timed out before it was connected.
             ClientInput::Timeout if doing.asked.is_none() => client::Event::NotSent,
             ClientInput::Timeout | ClientInput::Lost => client::Event::Lost,
             ClientInput::NotSent => client::Event::NotSent,
@@ -186,7 +185,7 @@ impl Running<'_> {
         self.act(seat, action, answer);
     }
 
-    /// What came is of no use any more.
+    /// Discards a stale input.
     fn forget(&mut self, input: ClientInput) {
         if let ClientInput::Answer(held) = input {
             self.fleet.free(held);
@@ -222,7 +221,7 @@ impl Running<'_> {
         self.act(seat, action, None);
     }
 
-    /// The client's work is done: it uses the resource.
+    /// Writes to the protected resource once the client's work is done.
     fn worked(&mut self, seat: u32) {
         let state = &self.s.seats[seat as usize];
         let Some(doing) = &state.doing else { return };
@@ -243,7 +242,7 @@ impl Running<'_> {
         self.finish(seat, Done { outcome: Outcome::Fail, result: Value::Nil, error, node: None, term: None });
     }
 
-    /// A call wants something done. `answer` is what it has just heard.
+    /// Executes a call's action. `answer` is the response that the call has just received.
     fn act(&mut self, seat: u32, action: Action<Heard>, mut answer: Option<Held>) {
         let now = self.s.now;
         let state = &mut self.s.seats[seat as usize];
@@ -281,13 +280,13 @@ impl Running<'_> {
                 }
             }
         }
-        // One that means another attempt.
+        // Free a response that only caused a retry.
         if let Some(answer) = answer {
             self.fleet.free(answer);
         }
     }
 
-    /// A client host's clocks have changed, and its timeouts go by them.
+    /// Reschedules a client host's timeouts after its clocks changed.
     pub(crate) fn client_waits_anew(&mut self, client: usize) {
         let now = self.s.now;
         for seat in 0..self.s.seats.len() {
@@ -299,8 +298,8 @@ impl Running<'_> {
         }
     }
 
-    /// Makes sure that somebody looks when the attempt's time is up. One alarm per seat is under
-    /// way at a time, since most attempts are answered long before.
+    /// Ensures that a timeout event fires by the attempt's deadline. A pending earlier event is reused, because most
+    /// attempts finish long before their deadline.
     fn arm(&mut self, seat: u32) {
         let state = &mut self.s.seats[seat as usize];
         if state.alarm_at.is_none_or(|alarm| alarm > state.timeout_at) {
@@ -310,7 +309,7 @@ impl Running<'_> {
         }
     }
 
-    /// An operation is over.
+    /// Completes an operation.
     fn finish(&mut self, seat: u32, done: Done) {
         let now = self.main_time();
         let state = &mut self.s.seats[seat as usize];

@@ -1,28 +1,27 @@
-//! A host's two clocks as functions of the true time, and what faults do to them.
+//! A host's wall and monotonic clocks as functions of true time, including the effects of faults.
 
 use std::time::Duration;
 
 use duress_fault::{ClockChange, Clocks};
 use duress_target_api::Reading;
 
-/// What every wall clock shows, more or less, when a run begins: seconds since the Unix epoch.
+/// The approximate wall time at the start of a run, in seconds since the Unix epoch.
 pub(crate) const EPOCH: u64 = 1_700_000_000;
 
 const SECOND: u64 = 1_000_000_000;
 const MILLION: i64 = 1_000_000;
-/// What every monotonic clock shows when a run begins.
+/// The monotonic time at the start of a run.
 const BOOTED: u64 = 1000 * SECOND;
-/// A clock that stands still gets there after this: long after any run, and whoever waits looks
-/// again then.
+/// The delay of a timer on a frozen clock. It outlasts any run, and the timer is checked again when it expires.
 const NEVER: u64 = 3_600 * SECOND;
 
-/// One clock. All in nanoseconds.
+/// A clock that advances at a constant rate. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hand {
-    /// What it showed at the true time `since`.
+    /// The reading at true time `since`.
     value: u64,
     since: u64,
-    /// How much faster than true it runs, in parts per million; -1,000,000 stands still.
+    /// The drift, in parts per million; -1,000,000 means frozen.
     ppm: i32,
 }
 
@@ -37,19 +36,19 @@ impl Hand {
     }
 }
 
-/// How far a clock moves in a time.
+/// How far a clock with drift `ppm` advances in `true_time`.
 #[inline]
 fn passes(true_time: u64, ppm: i32) -> u64 {
     if ppm == 0 {
         return true_time;
     }
-    // In two parts, so that 64 bits do for any run and any rate.
+    // Split the product so that 64 bits suffice for any run and rate.
     let (millions, rest) = (true_time as i64 / MILLION, true_time as i64 % MILLION);
     let ppm = i64::from(ppm);
     true_time.saturating_add_signed(millions * ppm + (rest * ppm).div_euclid(MILLION))
 }
 
-/// A fault's doing, in force since a time.
+/// An active clock fault and its start time.
 #[derive(Clone, Copy, Debug)]
 struct Skew {
     clocks: Clocks,
@@ -67,24 +66,23 @@ impl Skew {
     }
 }
 
-/// A host's clocks: as they are by themselves, and as faults have them.
+/// A host's clocks, with their natural error and the active faults.
 ///
-/// Faults that overlap add up: jumps and rates are summed, a clock that any of them freezes stands
-/// still, and of several strobes the latest is seen. When a fault is healed while others of the
-/// same clock are in force, its jump or rate is taken back, and what its rate has gained stays
-/// until the last of them is healed. Then the wall clock is as it would have been; the monotonic
-/// clock, which never runs backwards, keeps what it is ahead.
+/// Overlapping faults combine: jumps and rates are summed, any freeze stops the clock, and the latest strobe wins.
+/// Healing one of several faults on a clock removes its jump or rate, but the accumulated drift remains until the last
+/// fault heals. The wall clock then returns to its fault-free value. The monotonic clock never runs backwards, so it
+/// keeps any lead.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
-    /// By how much its wall clock is ahead, and its clocks run fast, without any fault.
+    /// The wall clock's offset without faults; `ppm` is the drift without faults.
     ahead: i64,
     ppm: i32,
     wall: Hand,
     monotonic: Hand,
     skews: Vec<Skew>,
-    /// What both showed when the host was suspended, if it is, and by how many faults.
+    /// While the host is suspended: both readings at the suspension, and the number of suspending faults.
     stands: Option<(u64, u64, u32)>,
-    /// What both have missed while it was, in this life of its programs.
+    /// The time that both clocks lost to suspensions in this incarnation.
     missed: (u64, u64),
 }
 
@@ -94,7 +92,7 @@ impl Default for Clock {
     }
 }
 
-/// What a clock shows beyond its own time.
+/// The offsets of both clocks from their fault-free values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Ahead {
     pub(crate) wall: i64,
@@ -102,7 +100,7 @@ pub(crate) struct Ahead {
 }
 
 impl Clock {
-    /// One whose wall clock is ahead, and whose clocks run fast, by nobody's doing.
+    /// Creates clocks with a natural wall-clock offset and drift.
     pub(crate) fn new(ahead: i64, ppm: i32) -> Clock {
         let hand = |value| Hand { value, since: 0, ppm };
         let wall = hand((EPOCH * SECOND).saturating_add_signed(ahead));
@@ -130,7 +128,7 @@ impl Clock {
         }
     }
 
-    /// By how much it strobes, how often it flips, and since when.
+    /// The amplitude, flip interval and start time of the active strobe.
     fn strobe(&self) -> Option<(i64, u64, u64)> {
         self.skews.iter().rev().find_map(|skew| match skew.change {
             ClockChange::Strobe { by, every } if skew.wall() => Some((by, nanos(every).max(1), skew.since)),
@@ -140,7 +138,7 @@ impl Clock {
 
     #[inline]
     pub(crate) fn read(&self, now: u64) -> Reading {
-        // Without faults both have run alike since the beginning.
+        // Without faults, both clocks have advanced equally.
         let (wall, monotonic) = if self.skews.is_empty() && self.wall.since == self.monotonic.since {
             let passed = passes(now - self.wall.since, self.ppm);
             (self.wall.value + passed, self.monotonic.value + passed)
@@ -150,8 +148,7 @@ impl Clock {
         Reading { wall: Duration::from_nanos(wall), monotonic: Duration::from_nanos(monotonic) }
     }
 
-    /// The true time, not before `now`, at which the monotonic clock shows at least `reading`, if
-    /// nothing is done to it meanwhile.
+    /// The true time, not before `now`, at which the monotonic clock reaches `reading`, assuming no further faults.
     pub(crate) fn when(&self, reading: u64, now: u64) -> u64 {
         let left = reading.saturating_sub(self.monotonic(now));
         if self.monotonic.ppm == 0 || left == 0 {
@@ -161,13 +158,12 @@ impl Clock {
         if rate == 0 {
             return now.saturating_add(NEVER);
         }
-        // Rounded up, and one more for what was rounded down in between: a timer never fires
-        // before the node's own clock has got there.
+        // Round up, and add one for intermediate rounding, so that a timer never fires early by the node's own clock.
         let (whole, rest) = (left / rate, left % rate);
         now.saturating_add(whole.saturating_mul(MILLION as u64)).saturating_add(rest * MILLION as u64 / rate + 2)
     }
 
-    /// A fault changes them.
+    /// Injects a clock fault.
     pub(crate) fn skew(&mut self, clocks: Clocks, change: ClockChange, now: u64) {
         let skew = Skew { clocks, change, since: now };
         self.skews.push(skew);
@@ -175,7 +171,7 @@ impl Clock {
         self.settle(now);
     }
 
-    /// A fault is healed that changed them in this way.
+    /// Heals the matching clock fault.
     pub(crate) fn heal(&mut self, clocks: Clocks, change: ClockChange, now: u64) {
         let Some(at) = self.skews.iter().position(|skew| skew.clocks == clocks && skew.change == change) else {
             return;
@@ -185,13 +181,13 @@ impl Clock {
         self.settle(now);
     }
 
-    /// The host is suspended: nobody reads them until it [goes on](Self::go_on).
+    /// Suspends the host. The clocks are not read until it [resumes](Self::resume).
     pub(crate) fn stand(&mut self, now: u64) {
         let stands = self.stands.get_or_insert((self.wall.shows(now), self.monotonic.shows(now), 0));
         stands.2 += 1;
     }
 
-    /// One suspension is over. With the last, they go on from where they stood.
+    /// Ends one suspension. After the last one, the clocks continue from where they stopped.
     pub(crate) fn go_on(&mut self, now: u64) {
         let Some((wall, monotonic, faults)) = &mut self.stands else { return };
         *faults -= 1;
@@ -199,7 +195,7 @@ impl Clock {
             return;
         }
         let missed = |hand: &mut Hand, stood: u64| {
-            // It may have been set back meanwhile.
+            // The clock may have been set back meanwhile.
             let missed = hand.shows(now).saturating_sub(stood);
             hand.value = hand.value.saturating_sub(missed);
             missed
@@ -209,7 +205,7 @@ impl Clock {
         self.stands = None;
     }
 
-    /// Whether they stand because the host is suspended.
+    /// Whether the host is suspended.
     pub(crate) fn stands(&self) -> bool {
         self.stands.is_some()
     }
@@ -219,8 +215,7 @@ impl Clock {
         self.missed.1
     }
 
-    /// The programs that read them start anew: a monotonic clock that is ahead of its time is true
-    /// again, and what is in force begins again.
+    /// Resets the clocks for a restarted process, dropping any monotonic lead, and reapplies the active faults.
     pub(crate) fn restart(&mut self, now: u64) {
         let skews = std::mem::take(&mut self.skews);
         (self.stands, self.missed) = (None, (0, 0));
@@ -240,7 +235,7 @@ impl Clock {
         }
     }
 
-    /// Has each clock run at the rate that is in force, or as by itself if nothing is.
+    /// Sets each clock to the rate of its active faults, or to its natural rate if there are none.
     fn settle(&mut self, now: u64) {
         let own = self.own_wall();
         match self.rate(Skew::wall) {
@@ -255,7 +250,7 @@ impl Clock {
         }
     }
 
-    /// At which rate faults have a clock run; none if no fault concerns it.
+    /// A clock's rate under the active faults; `None` if no fault affects it.
     fn rate(&self, concerns: impl Fn(&Skew) -> bool) -> Option<i32> {
         let mut any = false;
         let mut ppm = i64::from(self.ppm);
@@ -272,7 +267,7 @@ impl Clock {
         any.then_some(ppm as i32)
     }
 
-    /// By how much they are ahead of what they would show by themselves.
+    /// The offsets from the fault-free readings.
     pub(crate) fn ahead(&self, now: u64) -> Ahead {
         let ahead = |shows: u64, own: Hand| shows as i64 - own.shows(now) as i64;
         Ahead {
@@ -291,7 +286,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// How much faster than by themselves they run: wall and monotonic.
+    /// The extra drift of the wall and monotonic clocks.
     fn skewed_ppm(clock: &Clock) -> (i32, i32) {
         (clock.wall.ppm - clock.ppm, clock.monotonic.ppm - clock.ppm)
     }
@@ -357,7 +352,7 @@ mod tests {
         assert_eq!(clock.ahead(1_000), Ahead { wall: 300, monotonic: 300 });
         clock.heal(Clocks::All, jump, 1_000);
         clock.heal(Clocks::Monotonic, ClockChange::Rate(1_000_000), 1_000);
-        assert_eq!(clock.ahead(1_000), Ahead { wall: 0, monotonic: 300 }, "it can't go back");
+        assert_eq!(clock.ahead(1_000), Ahead { wall: 0, monotonic: 300 }, "a monotonic clock can't go back");
         clock.restart(2_000);
         assert_eq!(clock.ahead(2_000), Ahead::default());
     }
@@ -375,8 +370,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is done and healed, in whatever order: the monotonic clock never runs
-        /// backwards, and in the end the wall clock is as it would have been.
+        /// For any sequence of injections and heals, the monotonic clock never runs backwards and the wall clock ends
+        /// at its fault-free value.
         #[test]
         fn clocks_recover_from_anything(
             own in -200_000i32..200_000,

@@ -1,4 +1,4 @@
-//! Messages between nodes on their way.
+//! Delivers messages between nodes, over streams or as datagrams.
 
 use duress_target_api::NodeId;
 
@@ -39,7 +39,7 @@ impl Running<'_> {
         }
     }
 
-    /// What harmed links do to a packet; without contents, to one of a handshake.
+    /// Applies the link's faults to a packet. A packet without contents belongs to a handshake.
     #[inline]
     pub(crate) fn meet(&mut self, link: usize, number: u64, contents: Option<&Held>) -> Fate {
         match self.s.links.harms.none() {
@@ -59,7 +59,7 @@ impl Running<'_> {
         self.s.links.harms.meet(self.s.seed, (link, key), number, size, now)
     }
 
-    /// What they do to a packet that makes a connection.
+    /// Applies the link faults in both directions to a handshake.
     pub(crate) fn meet_handshake(&mut self, from: usize, to: usize) -> Fate {
         if self.s.links.harms.none() {
             return Fate::default();
@@ -85,7 +85,7 @@ impl Running<'_> {
         let link = self.s.links.link(from, to);
         let number = self.s.links.number(link);
         let fate = self.meet(link, number, Some(&message));
-        // A datagram carries a checksum of its own: damage is found out.
+        // The datagram's checksum detects corruption.
         if fate.lost || fate.damaged {
             return self.lose(from, to, message);
         }
@@ -117,7 +117,7 @@ impl Running<'_> {
             let decision = self.decide(about::REORDER, key, number);
             if decision.chance(network.reorder) {
                 let most = u64::try_from(network.reorder_by.as_nanos()).unwrap_or(u64::MAX >> 8);
-                // What decided that it is held up is spent; the rest of the bits say for how long.
+                // Remix the decision's bits, so that the delay is independent of the choice to reorder.
                 takes += decision.bits().wrapping_mul(0x9e37_79b9_7f4a_7c15) % (most + 1);
             }
         }
@@ -125,13 +125,13 @@ impl Running<'_> {
         self.after(takes, Event::Node { node: to as u16, input });
     }
 
-    /// A message is lost.
+    /// Drops a message.
     fn lose(&mut self, from: usize, to: usize, message: Held) {
         self.fleet.free(message);
         self.lost(from, to, 1);
     }
 
-    /// Messages are lost, which are freed already.
+    /// Records the loss of messages that are already freed.
     fn lost(&mut self, from: usize, to: usize, messages: usize) {
         self.s.stats.dropped += messages as u64;
         self.show(|_| Happening::Lost { from: NodeId(from as u16), to: NodeId(to as u16), messages });
@@ -155,7 +155,7 @@ impl Running<'_> {
                             self.stall(at, None);
                         }
                     }
-                    // The host answers for the process that is gone: there is no such connection.
+                    // The peer process is gone, so its kernel resets the connection.
                     (false, true) => {
                         self.lose(from, to, message);
                         self.break_connection(at);
@@ -181,8 +181,8 @@ impl Running<'_> {
         }
     }
 
-    /// Sends a message on a connection that carries it, unless the link is harmed otherwise. What is
-    /// lost is sent again, as what meets a cut; and everything behind it waits.
+    /// Sends a message on a working connection, subject to link faults. A lost packet is retransmitted, as on a cut
+    /// link, and blocks the messages behind it.
     fn deliver(&mut self, from: usize, to: usize, message: Held) {
         let link = self.s.links.link(from, to);
         let number = self.s.links.number(link);
@@ -193,10 +193,10 @@ impl Running<'_> {
         };
         let at = self.s.links.connection(from, to);
         let fate = self.meet(link, number, Some(&message));
-        // Resets are sent for what goes either way, and everything sent is acknowledged.
+        // A reset fault on the reverse link also applies, because acknowledgements travel on it.
         let back = self.s.links.link(to, from);
         if fate.reset || self.s.links.harms.resets(back) || fate.damaged {
-            // A damaged frame ends the stream that it is on.
+            // A corrupted frame closes its stream.
             self.lose(from, to, message);
             return self.break_connection(at);
         }
@@ -216,7 +216,7 @@ impl Running<'_> {
         self.at(arrives, Event::Node { node: to as u16, input });
     }
 
-    /// From now on nothing that is sent on the connection is acknowledged.
+    /// Marks the connection as no longer receiving acknowledgements.
     fn stall(&mut self, at: usize, message: Option<Held>) {
         let now = self.s.now;
         let connection = &mut self.s.links.connections[at];
@@ -228,7 +228,7 @@ impl Running<'_> {
         self.at(now + RESEND[0], Event::Link { link: at as u32, epoch });
     }
 
-    /// A packet was lost: it is sent again later, or the connection is given up.
+    /// Schedules the retransmission of a lost packet, or breaks the connection after its timeout.
     fn lose_packet(&mut self, at: usize, message: Held) {
         let now = self.s.now;
         let connection = &mut self.s.links.connections[at];
@@ -245,7 +245,7 @@ impl Running<'_> {
         self.at(next.unwrap_or(since + UNACKNOWLEDGED), Event::Link { link: at as u32, epoch });
     }
 
-    /// What waits on a connection is dropped. Returns how many messages that were.
+    /// Drops the queued messages of a connection and returns their number.
     fn drop_waiting(&mut self, at: usize) -> usize {
         let waiting = &mut self.s.links.connections[at].waiting;
         let count = waiting.len();
@@ -253,7 +253,7 @@ impl Running<'_> {
         count
     }
 
-    /// The connection is gone, and with it what was in flight.
+    /// Breaks the connection, losing its unacknowledged messages.
     fn break_connection(&mut self, at: usize) {
         let now = self.s.now;
         let waiting = self.drop_waiting(at);
@@ -269,7 +269,7 @@ impl Running<'_> {
         }
     }
 
-    /// A connection's time has come: to send again, to be given up, or to be made anew.
+    /// Handles a connection's timer: retransmits, times out or reconnects.
     pub(crate) fn look_at_connection(&mut self, at: usize, epoch: u32) {
         let now = self.s.now;
         let (from, to) = self.s.links.ends(at);
@@ -280,7 +280,7 @@ impl Running<'_> {
         let back = self.s.links.open(to, from);
         let peer = &self.s.nodes[to];
         let (peer_up, peer_life) = (peer.up(), peer.life);
-        // A process that stands still does not connect.
+        // A paused process does not connect.
         let down = matches!(self.s.links.connections[at].state, State::Down { .. });
         let connects = down && forth && back && peer_up && !self.s.nodes[from].stopped && self.connects(from, to);
         match self.s.links.connections[at].state {
@@ -318,7 +318,7 @@ impl Running<'_> {
                 if fate.lost || fate.reset {
                     return self.connect_later(at);
                 }
-                // The handshake takes a way there and back before the first message leaves.
+                // The handshake takes one round trip before the first message is sent.
                 let takes = self.latency(from, to) + self.latency(to, from) + fate.later;
                 let connection = &mut self.s.links.connections[at];
                 connection.state = State::Up;
@@ -330,12 +330,12 @@ impl Running<'_> {
         }
     }
 
-    /// Whether both ends of a connection have a descriptor for it.
+    /// Reserves a descriptor at both ends. Returns false if either has none left.
     fn connects(&mut self, from: usize, to: usize) -> bool {
         self.s.nodes[from].wants.connects() && self.s.nodes[to].wants.connects()
     }
 
-    /// There is no connection to be had now.
+    /// Schedules another connection attempt, with exponential backoff.
     fn connect_later(&mut self, at: usize) {
         let connection = &mut self.s.links.connections[at];
         let State::Down { backoff } = connection.state else { return };
@@ -344,7 +344,7 @@ impl Running<'_> {
         self.after(backoff, Event::Link { link: at as u32, epoch });
     }
 
-    /// Sends what waits, until something is lost or the connection breaks.
+    /// Sends queued messages until one is lost or the connection breaks.
     fn flush_connection(&mut self, at: usize, from: usize, to: usize) {
         let epoch = self.s.links.connections[at].epoch;
         while self.s.links.connections[at].epoch == epoch
@@ -369,8 +369,7 @@ impl Running<'_> {
         }
     }
 
-    /// A node's process is gone. Its own connections go with it; those of the others break as soon
-    /// as they hear of it.
+    /// Closes the connections of a node that has exited. Its peers' connections break as soon as a reset reaches them.
     pub(crate) fn disconnect_node(&mut self, node: usize) {
         if self.s.links.transport == Transport::Datagram {
             return;

@@ -1,16 +1,16 @@
-//! What a run has tested: which faults met whom, in which situation.
+//! Fault coverage: which faults hit which roles in which cluster states.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A fault, or something else worth counting, and what it met.
+/// A fault or other notable event, with its context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Situation {
-    /// What happened: `crash`, `partition`, `restart`, ….
+    /// The event: `crash`, `partition`, `restart`, ….
     pub what: &'static str,
-    /// The role of the node that it happened to: `leader`, …; `client` for a client host.
+    /// The role of the affected node, such as `leader`, or `client` for a client host.
     pub whom: &'static str,
-    /// What the cluster was doing: `during an election`, …; of a restart, how the log was found.
+    /// The cluster's state, such as `during an election`; for a restart, the state of the log.
     pub when: &'static str,
 }
 
@@ -20,7 +20,7 @@ impl fmt::Display for Situation {
     }
 }
 
-/// How often each situation came about.
+/// The number of occurrences of each situation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     counts: BTreeMap<Situation, u64>,
@@ -38,12 +38,12 @@ impl Coverage {
         }
     }
 
-    /// Every situation that came about, and how often.
+    /// The count of each situation that occurred.
     pub fn counts(&self) -> &BTreeMap<Situation, u64> {
         &self.counts
     }
 
-    /// The same in words: `crash: leader during an election`.
+    /// The counts keyed by description, such as `crash: leader during an election`.
     pub fn named(&self) -> BTreeMap<String, u64> {
         self.counts.iter().map(|(situation, count)| (situation.to_string(), *count)).collect()
     }

@@ -1,11 +1,11 @@
-//! The running hash of everything that happened.
+//! The running hash of a trace.
 //!
-//! It has to be quick, and the same on every machine; it has not to withstand anybody. Each word
-//! is folded in by a 64×64→128-bit multiplication, as in Wang Yi's wyhash.
+//! The hash must be fast and portable, but need not be cryptographic. Each word is folded in by a 64×64→128-bit
+//! multiplication, as in Wang Yi's wyhash.
 
 use std::hash::{Hash, Hasher};
 
-/// A run's trace so far, as a number that everything that happens is folded into.
+/// The hash of all events of a run so far.
 #[derive(Clone, Copy, Debug)]
 pub struct Digest(u64);
 
@@ -38,7 +38,7 @@ impl Digest {
     }
 }
 
-/// Words of any width are folded as 64 bits, so that the hash is the same where `usize` isn't.
+/// All integers are folded as 64 bits, so that the hash does not depend on the width of `usize`.
 impl Hasher for Digest {
     fn finish(&self) -> u64 {
         self.0

@@ -1,7 +1,7 @@
-//! One node's disk: its log, what a crash leaves of it, and what is wrong with it meanwhile.
+//! A node's disk: its log, crash behaviour and active faults.
 //!
-//! Records are kept as they are and turned into bytes only when a crash tears them. What is then
-//! left is read back by the machine ([`Logs::read_log`]), by the same code that reads a real log.
+//! Records are stored as values and encoded only when a crash tears them. The remaining bytes are then recovered
+//! through [`Logs::read_log`], with the same code that reads a real log.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use duress_target_api::wal::Tail;
 
 use crate::erased::{Held, Logs, Store};
 
-/// A record, and how many records of the log are durable wherever it is found: those that were when
-/// it was written, or all that replaced an earlier log together with it.
+/// A record and its sync mark: the number of records known to be durable if this one is found. That is the durable
+/// prefix when it was written, or the whole rewrite that contains it.
 #[derive(Debug)]
 struct Written {
     record: Held,
@@ -25,44 +25,43 @@ enum Write {
     Rewrite(Vec<Held>),
 }
 
-/// A log on a disk. Writes become durable in groups: while a sync is under way, what is written
-/// waits for the next one, as in the real node's disk thread.
+/// A log with group commit: writes made during a sync wait for the next one, as in the real node's disk thread.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     log: Vec<Written>,
     pending: Vec<Write>,
-    /// Writes of this life that are durable.
+    /// The number of durable writes in this incarnation.
     durable: u64,
-    /// The sync under way makes writes up to this one durable.
+    /// The last write that the current sync covers.
     syncing: Option<u64>,
-    /// Another sync was asked for meanwhile, up to this write.
+    /// The last write of a sync requested during the current one.
     wanted: Option<u64>,
-    /// What is wrong with it.
+    /// The active faults.
     harms: Vec<DiskHarm>,
-    /// What is really durable, since a sync has lied.
+    /// The log that is actually durable, after a sync has lied.
     truth: Option<Vec<Written>>,
-    /// Bits of the log's bytes that are flipped, by their places.
+    /// The offsets of the flipped bits in the encoded log.
     flipped: Vec<u64>,
-    /// What the last crash left, until the next start finds out.
+    /// The effect of the last crash, reported at the next start.
     left: Left,
-    /// Bytes that are no records, and how many records stand before them: what a node left behind its
-    /// last record when it wrote on.
+    /// Garbage bytes, each with the number of records before them. They remain when a node appends without truncating a
+    /// torn tail.
     rubbish: Vec<(usize, Vec<u8>)>,
 }
 
-/// What a start finds.
+/// The state of the log after a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// Nothing was being written.
+    /// No writes were pending.
     #[default]
     Whole,
-    /// All that was being written turned out to be there.
+    /// All pending writes survived.
     Kept,
-    /// Some of what was being written is missing.
+    /// Some pending writes were lost.
     Missing,
-    /// A record was torn, or stands behind a hole.
+    /// A record was torn or follows a hole.
     Torn,
-    /// What had been durable was damaged.
+    /// Durable data was corrupted.
     Damaged,
 }
 
@@ -85,7 +84,7 @@ impl Written {
 }
 
 impl Disk {
-    /// A new disk, in old memory. The records are gone already.
+    /// Resets the disk, keeping its allocations. The records must already be freed.
     pub(crate) fn clear(&mut self) {
         let mut log = std::mem::take(&mut self.log);
         let mut pending = std::mem::take(&mut self.pending);
@@ -104,7 +103,7 @@ impl Disk {
         self.pending.push(Write::Rewrite(records));
     }
 
-    /// A sync of everything so far is asked for. Returns what it covers if it begins now.
+    /// Requests a sync of all writes so far. Returns the last write covered if the sync starts now.
     pub(crate) fn sync(&mut self) -> Option<u64> {
         let through = self.durable + self.pending.len() as u64;
         if self.syncing.is_some() {
@@ -115,29 +114,29 @@ impl Disk {
         Some(through)
     }
 
-    /// From now on this is wrong with it. A bit is flipped at the place that `decision` chooses.
-    pub(crate) fn harm(&mut self, harm: DiskHarm, decision: Decision, logs: &dyn Logs) {
-        if harm == DiskHarm::BitFlip {
+    /// Injects a fault. For a bit flip, `decision` chooses the bit.
+    pub(crate) fn harm(&mut self, fault: DiskHarm, decision: Decision, logs: &dyn Logs) {
+        if fault == DiskHarm::BitFlip {
             let bits = self.bytes(logs).0.len() as u64 * 8;
-            // Of an empty log there is nothing to flip.
+            // An empty log has no bit to flip.
             self.flipped.extend((bits > 0).then(|| decision.below(bits)));
         }
-        self.harms.push(harm);
+        self.harms.push(fault);
     }
 
-    /// This is not wrong with it any more. A bit is flipped back, unless it was overwritten.
-    pub(crate) fn mend(&mut self, harm: DiskHarm) {
-        if let Some(at) = self.harms.iter().position(|other| *other == harm) {
+    /// Heals a fault. A flipped bit is restored unless it was overwritten.
+    pub(crate) fn mend(&mut self, fault: DiskHarm) {
+        if let Some(at) = self.harms.iter().position(|other| *other == fault) {
             self.harms.swap_remove(at);
         }
-        if harm == DiskHarm::BitFlip {
+        if fault == DiskHarm::BitFlip {
             self.flipped.pop();
         }
     }
 
-    /// Whether this is wrong with it.
-    pub(crate) fn is(&self, harm: DiskHarm) -> bool {
-        self.harms.contains(&harm)
+    /// Whether this fault is active.
+    pub(crate) fn is(&self, fault: DiskHarm) -> bool {
+        self.harms.contains(&fault)
     }
 
     /// Whether a bit of the log is flipped.
@@ -145,23 +144,23 @@ impl Disk {
         !self.flipped.is_empty()
     }
 
-    /// Whether nothing can be written.
+    /// Whether writes fail.
     pub(crate) fn refuses(&self) -> bool {
         self.is(DiskHarm::Full) || self.is(DiskHarm::ReadOnly)
     }
 
-    /// Whether a starting node can't open its log: to read it, or to lock it.
+    /// Whether a starting node fails to read or lock its log.
     pub(crate) fn is_closed(&self) -> bool {
         self.is(DiskHarm::ReadError) || self.is(DiskHarm::ReadOnly)
     }
 
-    /// By how much longer a sync takes.
+    /// The extra latency of a sync.
     pub(crate) fn slower(&self) -> Duration {
-        let by = |harm: &DiskHarm| if let DiskHarm::Slow(by) = harm { *by } else { Duration::ZERO };
+        let by = |fault: &DiskHarm| if let DiskHarm::Slow(by) = fault { *by } else { Duration::ZERO };
         self.harms.iter().map(by).max().unwrap_or_default()
     }
 
-    /// The sync under way is over. Returns what the next one covers, if one begins now.
+    /// Completes the current sync. If another one starts now, returns the last write that it covers.
     pub(crate) fn synced(&mut self, logs: &mut dyn Logs) -> Option<u64> {
         if !self.is(DiskHarm::SyncLies) {
             self.forget_truth(logs);
@@ -209,8 +208,7 @@ impl Disk {
         self.truth.take().into_iter().flatten().for_each(|written| logs.free(written.record));
     }
 
-    /// The process was killed. Some of what it was writing had reached the operating system, and
-    /// stays.
+    /// Handles a process kill. A prefix of the pending writes had reached the kernel and survives.
     pub(crate) fn kill(&mut self, decision: Decision, logs: &mut dyn Logs) {
         let pending = self.pending.len();
         let kept = decision.below(pending as u64 + 1) as usize;
@@ -223,14 +221,14 @@ impl Disk {
         self.forget_life(logs);
     }
 
-    /// The power failed. What was not synced is lost.
+    /// Handles a power loss in which all unsynced writes are lost.
     pub(crate) fn power_loss(&mut self, logs: &mut dyn Logs) {
         let lied = self.truth.take();
         if self.left != Left::Damaged && (lied.is_some() || !self.pending.is_empty()) {
             self.left = Left::Missing;
         }
         if let Some(truth) = lied {
-            // A bit behind its end was flipped in what had never been there.
+            // Flips beyond the durable end were in data that never reached the disk.
             let lies = std::mem::replace(&mut self.log, truth);
             lies.into_iter().for_each(|written| logs.free(written.record));
             let bits = self.bytes(logs).0.len() as u64 * 8;
@@ -239,8 +237,7 @@ impl Disk {
         self.forget_life(logs);
     }
 
-    /// The power failed. What was not synced is lost, or has reached the disk in part, in any
-    /// order.
+    /// Handles a power loss in which unsynced writes may reach the disk partially and in any order.
     pub(crate) fn tear(&mut self, how: Decision, place: Decision, logs: &mut dyn Logs) {
         if self.truth.is_some() {
             return self.power_loss(logs);
@@ -249,8 +246,7 @@ impl Disk {
             self.left = Left::Whole;
             return self.forget_life(logs);
         }
-        // A rename that was not synced has happened or not; what stands before it is gone or not
-        // reached.
+        // A rewrite is an atomic rename: it either replaces all earlier records or does not happen.
         let unsynced = self.log.len();
         let reached = how.below(4);
         let upto = match reached {
@@ -308,7 +304,7 @@ impl Disk {
         self.read_back(&bytes, logs);
     }
 
-    /// A bit of something that had been durable flips.
+    /// Flips a bit of durable data.
     pub(crate) fn corrupt(&mut self, decision: Decision, logs: &mut dyn Logs) {
         let (mut bytes, _) = self.bytes(logs);
         if bytes.is_empty() {
@@ -316,12 +312,12 @@ impl Disk {
         }
         let bit = decision.below(bytes.len() as u64 * 8);
         bytes[(bit / 8) as usize] ^= 1 << (bit % 8);
-        // Damage to the last record looks like a torn one; the reader tells the rest.
+        // Corruption of the last record looks like a torn write. The reader detects any other.
         self.left = Left::Torn;
         self.read_back(&bytes, logs);
     }
 
-    /// The log's bytes, and where each record starts, the next one included.
+    /// The encoded log and the offset of each record, followed by the end offset.
     fn bytes(&self, logs: &dyn Logs) -> (Vec<u8>, Vec<usize>) {
         let mut bytes = Vec::new();
         let mut starts = vec![0];
@@ -337,7 +333,7 @@ impl Disk {
         }
         rubbish(self.log.len(), &mut bytes);
         starts[self.log.len()] = bytes.len();
-        // A mark has the same length whatever it says, but may be of what stands behind it.
+        // Sync marks have a fixed size but may point forwards, so encode again with the real offsets.
         bytes.clear();
         for (at, written) in self.log.iter().enumerate() {
             rubbish(at, &mut bytes);
@@ -353,7 +349,7 @@ impl Disk {
             Ok(recovered) => {
                 let left = recovered.records.len().min(self.log.len());
                 self.log.drain(left..).for_each(|written| logs.free(written.record));
-                // What comes back is what the bytes say, not what had been written.
+                // Keep the decoded records, which may differ from those written.
                 for (at, record) in recovered.records.into_iter().enumerate() {
                     logs.free(match self.log.get_mut(at) {
                         Some(written) => std::mem::replace(&mut written.record, record),
@@ -363,8 +359,7 @@ impl Disk {
                 if self.left == Left::Torn && recovered.tail == Tail::Clean {
                     self.left = Left::Missing;
                 }
-                // Whoever reads a log says where the next record goes, and what stands before that place
-                // stays, whatever it is.
+                // The reader decides where the next record goes. All bytes before that offset stay, even garbage.
                 self.rubbish.clear();
                 if recovered.tail == Tail::Clean {
                     let records = self.bytes(logs).0.len();
@@ -376,8 +371,8 @@ impl Disk {
         }
     }
 
-    /// What a starting node finds: unless the log is damaged, its [records](Disk::records), and all
-    /// of them are durable.
+    /// Recovers the log for a starting node. Unless the log is damaged, all its [records](Disk::records) are then
+    /// durable.
     pub(crate) fn start(&mut self, logs: &mut dyn Logs) -> Left {
         if self.left != Left::Damaged && (self.is_flipped() || !self.rubbish.is_empty()) {
             let (mut bytes, _) = self.bytes(logs);
@@ -389,11 +384,11 @@ impl Disk {
             let left = std::mem::replace(&mut self.left, Left::Torn);
             self.read_back(&bytes, logs);
             if self.left == Left::Damaged {
-                // Until the bit is flipped back.
+                // The damage lasts only until the bit is restored.
                 self.left = left;
                 return Left::Damaged;
             }
-            // What could not be told from a torn record is cut off.
+            // Corruption that looked like a torn record has been truncated.
             self.flipped.clear();
         }
         if !self.is(DiskHarm::SyncLies) {

@@ -1,9 +1,8 @@
-//! What the world knows of the machines that it runs.
+//! The type-erased interface between the simulator and its state machines.
 //!
-//! The world is compiled once, whatever the target. Everything that has a type of the target's own
-//! (the machines, what they say to each other, write, are asked and answer) is kept by a [`Fleet`];
-//! the world carries [`Held`]s about instead, and asks the fleet where it must know more. [`Typed`]
-//! is the fleet of any machine, and the only thing here that is compiled anew for each of them.
+//! The simulator is compiled once for all targets. An [`ErasedNodes`] owns all values of target-specific types
+//! (machines, messages, records, requests and responses), and the simulator passes [`ValueHandle`]s around instead.
+//! [`Typed`] implements the trait for any machine and is the only code here that is monomorphized.
 //!
 //! [`Typed`]: crate::Typed
 
@@ -18,63 +17,62 @@ use duress_target_api::{NodeId, Observation, Reading, RequestId, Status, Tamper}
 
 use crate::{Digest, Done};
 
-/// A message, a request, an answer or a log record that a fleet keeps. Whoever has it hands it on or
-/// [frees](Store::free) it: it can be neither copied nor used twice. What is forgotten is kept until
-/// the run is over.
+/// An owning handle to a stored message, request, response or log record. The owner must pass it on or
+/// [free](Store::free) it. The value of a dropped handle stays allocated until the run ends.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Held(pub(crate) u32);
 
-/// What happens to a node, as in [`duress_target_api::Input`]. Its start is [`Fleet::start`].
+/// The type-erased form of [`duress_target_api::Input`]. Startup goes through [`ErasedNodes::start`].
 #[derive(Debug)]
 pub enum Input {
     /// A message arrives.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: Held,
     },
-    /// A timer runs out: the one that [`Effect::SetTimer`] gave this number. It is not set any more.
+    /// The timer with this number from [`Effect::SetTimer`] has expired and is no longer set.
     Timer(u32),
-    /// A client asks.
+    /// A client request arrives.
     Request {
-        /// Names the waiting client.
+        /// Identifies the waiting client.
         id: RequestId,
-        /// What it asks.
+        /// The request.
         request: Held,
     },
-    /// Writes are on the disk.
+    /// Writes have become durable.
     Durable {
-        /// Up to this one of the node's life.
+        /// The last durable write of this incarnation.
         through: u64,
     },
-    /// A node was shut off.
+    /// A node was fenced.
     Fenced {
-        /// Which.
+        /// The fenced node.
         node: NodeId,
     },
 }
 
-/// What a node wants done, as in [`duress_target_api::Effect`].
+/// The type-erased form of [`duress_target_api::Effect`].
 #[derive(Debug)]
 pub enum Effect {
     /// Send a message.
     Send {
-        /// To whom.
+        /// The recipient.
         to: NodeId,
-        /// What.
+        /// The message.
         message: Held,
     },
-    /// Set a timer, or set it anew.
+    /// Set or reset a timer.
     SetTimer {
-        /// Its number, which is the node's own and is used again when the timer is no longer set.
+        /// A per-node number, reused once the timer is no longer set.
         timer: u32,
-        /// How long from now.
+        /// The delay until the timer expires.
         after: Duration,
     },
-    /// Forget a timer that is set.
+    /// Cancel a timer.
     CancelTimer {
-        /// Its number.
+        /// The timer's number.
         timer: u32,
     },
     /// Append to the log.
@@ -84,39 +82,39 @@ pub enum Effect {
     },
     /// Replace the log.
     Rewrite {
-        /// By these records.
+        /// The new contents.
         records: Vec<Held>,
     },
-    /// Make durable what was written.
+    /// Make all writes durable.
     Sync,
-    /// Answer a client.
+    /// Respond to a client.
     Respond {
-        /// Which.
+        /// The request's ID.
         id: RequestId,
-        /// The answer.
+        /// The response.
         response: Held,
     },
-    /// Say something of itself.
+    /// Report an observation.
     Observe(Observation),
-    /// Have a node shut off.
+    /// Fence a node.
     Fence {
-        /// Which.
+        /// The node to fence.
         node: NodeId,
     },
 }
 
-/// Keeps what the world carries about.
+/// Stores the values behind the simulator's handles.
 pub trait Store {
-    /// The same once more.
+    /// Clones a value.
     fn copy(&mut self, what: &Held) -> Held;
 
-    /// It is not needed any more.
+    /// Frees a value.
     fn free(&mut self, what: Held);
 
-    /// How many bytes it takes when it is encoded. Encodes it to count them.
+    /// The encoded size of a value, in bytes. Encodes the value to measure it.
     fn size(&self, what: &Held) -> usize;
 
-    /// It, for people to read.
+    /// A value for display.
     fn show(&self, what: &Held) -> &dyn Debug;
 }
 
@@ -132,19 +130,18 @@ pub trait Logs: Store {
     fn read_log(&mut self, bytes: &[u8]) -> Result<Recovered<Held>, Damage>;
 }
 
-/// The machines of a cluster and the clients' side of their service.
+/// The machines of a cluster and the client side of their service.
 ///
-/// What it is given as [`Held`] comes from itself. It forgets everything at
-/// [`reset`](Fleet::reset); until then whatever panicked in it, the machine of the node that it was
-/// told to step did.
+/// Every [`ValueHandle`] passed in must come from the same instance. [`reset`](ErasedNodes::reset) clears all state. A
+/// panic is attributed to the node being stepped.
 pub trait Fleet: Logs {
-    /// A run begins, of so many nodes. None has a machine.
+    /// Starts a run with `nodes` nodes, none of which has a machine yet.
     fn reset(&mut self, nodes: usize);
 
-    /// A node's process begins. It is [started](Fleet::start) next.
+    /// Creates a node's machine, which is [started](ErasedNodes::start) next.
     fn create(&mut self, node: NodeId);
 
-    /// The node is started with the records of its log, oldest first.
+    /// Starts a node with the records of its log, oldest first.
     fn start(
         &mut self,
         node: NodeId,
@@ -153,41 +150,42 @@ pub trait Fleet: Logs {
         effects: &mut Vec<Effect>,
     );
 
-    /// The node handles an input, which is folded into `digest` first. Its effects are appended, in
-    /// order. Nothing happens if there is no process.
+    /// Folds an input into `digest`, passes it to the node and appends the effects in order. Does nothing if the node
+    /// is down.
     fn step(&mut self, node: NodeId, input: Input, now: Reading, digest: &mut Digest, effects: &mut Vec<Effect>);
 
-    /// The node's process is gone, and its timers with it.
+    /// Drops a node's machine and timers.
     fn end(&mut self, node: NodeId);
 
-    /// From now on this is done to a node's messages, in all its lives; lies are drawn from `seed`.
+    /// Sets the message tampering for the current and future incarnations of a node. `seed` determines the forged
+    /// content.
     fn tamper(&mut self, node: NodeId, tamper: Tamper, seed: Seed);
 
-    /// How many messages of a node were forged, and how many to it had to wait.
+    /// The numbers of a node's forged outgoing messages and stalled incoming messages.
     fn tampered(&self, node: NodeId) -> (u64, u64);
 
-    /// Whether a node is shown a message now; see [`Tampering::shows`](duress_target_api::Tampering::shows).
+    /// Whether to deliver a message now; see [`Tampering::shows`](duress_target_api::Tampering::shows).
     fn shows(&mut self, node: NodeId, from: NodeId, message: &Held, now: Reading, waited: bool) -> bool;
 
-    /// What a node says of itself, if it has a process.
+    /// The node's status, if it is up.
     fn status(&self, node: NodeId, now: Reading) -> Option<Status>;
 
-    /// A timer that is set, for people to read.
+    /// An active timer, for display.
     fn show_timer(&self, node: NodeId, timer: u32) -> &dyn Debug;
 
-    /// What a client asks; see [`Service::request`](crate::Service::request).
+    /// Builds a client's request; see [`Service::request`](crate::Service::request).
     fn request(&mut self, process: Process, sequence: u64, op: &Op) -> Option<Held>;
 
-    /// A client is answered: what that means for its call. The answer is folded into `digest`.
+    /// Classifies a response and folds it into `digest`.
     fn answered(&self, response: &Held, digest: &mut Digest) -> Disposition;
 
-    /// What the end of a call means; see [`Service::completion`](crate::Service::completion).
+    /// Converts a call's outcome to a completion; see [`Service::completion`](crate::Service::completion).
     fn completion(&mut self, op: &Op, outcome: Outcome<Held>) -> Done;
 
-    /// How a client goes about its calls.
+    /// The clients' retry policy.
     fn policy(&self) -> Policy;
 
-    /// Whether a client does best to go on asking the node that answered it last.
+    /// Whether a client should keep contacting the node that last replied.
     fn sticky(&self) -> bool;
 
     /// Whether all nodes end up with the same log, so that their digests can be waited for.

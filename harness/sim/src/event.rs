@@ -1,39 +1,39 @@
-//! What can happen at a moment of virtual time.
+//! The events of the simulation.
 
 use duress_lifecycle::Stage;
 use duress_scheduler::Wake;
 
 use crate::erased::Held;
 
-/// Something that is going to happen. Nodes, client hosts and seats are named by their numbers;
-/// a `life` names one start of a node, and what belongs to an earlier life is void.
+/// A scheduled event. Nodes, client hosts and slots are identified by index. Events for an earlier incarnation of a
+/// node are ignored.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// Something reaches a node.
+    /// An input reaches a node.
     Node { node: u16, input: NodeInput },
-    /// A node that is slow comes to handle what waits.
+    /// A throttled node gets CPU time to process its inbox.
     Wake { node: u16, life: u32 },
-    /// Something reaches a seat's client host.
+    /// An input reaches a slot's client host.
     Client { seat: u32, attempt: u32, input: ClientInput },
-    /// A request on a connection is sent again if its link is cut.
+    /// A request is retransmitted.
     Resend { to: u16, seat: u32, attempt: u32, life: u32, tries: u8, request: Held },
-    /// An answer likewise.
+    /// A response is retransmitted.
     ResendAnswer { from: u16, seat: u32, attempt: u32, tries: u8, response: Held },
-    /// A slot is asked what it does next.
+    /// A slot polls the generator.
     Slot { seat: u32 },
-    /// A seat's operation has taken longer than the harness waits.
+    /// A slot's operation has exceeded the harness timeout.
     Patience { seat: u32, operation: u64 },
-    /// A probe asks again.
+    /// A probe retries.
     Probe { seat: u32 },
-    /// A connection that doesn't carry anything is looked at.
+    /// The timer of a stalled or broken connection expires.
     Link { link: u32, epoch: u32 },
-    /// It is time for something that the conductor waits for.
+    /// A timer of the fault scheduler expires.
     Conduct(Wake),
-    /// A fault in force strikes a host once more.
+    /// An active fault acts on a host again.
     Again { fault: u64, host: u16 },
     /// A node's process has started.
     Started { node: u16, start: u32 },
-    /// The controller shuts `victim` off for `asker`.
+    /// The controller fences `victim` on behalf of `requester`.
     Fence { asker: u16, life: u32, victim: u16 },
     /// The main phase's time is up.
     MainOver,
@@ -43,18 +43,18 @@ pub(crate) enum Event {
     Converge,
 }
 
-/// What can reach a node.
+/// An input to a node.
 #[derive(Debug)]
 pub(crate) enum NodeInput {
-    /// `life` is the receiver's that the connection was made with; zero is any.
+    /// `incarnation` is the receiver's when the connection was made; 0 matches any.
     Message {
         from: u16,
         life: u32,
         message: Held,
-        /// It has arrived before, and was not shown to the node.
+        /// The message arrived earlier and was stalled.
         waited: bool,
     },
-    /// `setting` is the number of the timer's setting.
+    /// `generation` identifies the call that set the timer.
     Timer {
         life: u32,
         setting: u32,
@@ -75,10 +75,10 @@ pub(crate) enum NodeInput {
     },
 }
 
-/// What can reach a client host about one seat's attempt.
+/// An input to a client host for one attempt of a slot.
 #[derive(Debug)]
 pub(crate) enum ClientInput {
-    /// The harness wants an operation carried out.
+    /// The harness invokes an operation.
     Begin,
     Answer(Held),
     NotSent,

@@ -1,29 +1,28 @@
-//! What is going to happen, in order: by time, and at the same time by when it was put down.
+//! The event queue, ordered by time and then by insertion.
 
-/// Things to happen, in hierarchical timing wheels (Varghese and Lauck, "Hashed and hierarchical
-/// timing wheels", 1987, scheme 7).
+/// A priority queue built on hierarchical timing wheels (Varghese and Lauck, "Hashed and hierarchical timing wheels",
+/// 1987, scheme 7).
 ///
-/// A time is read as digits of [`DIGIT`] bits. A thing waits on the wheel of the highest digit in
-/// which its time differs from the present, in the slot of that digit's value: so the next thing
-/// is in the first slot in use of the lowest wheel in use. A slot with one thing gives it away; the
-/// things of a fuller one are spread over the wheels below. Each is moved once or twice in
-/// practice, at most once per digit, and things of the same time keep their order all by
-/// themselves, since they are always in the same slot.
+/// A time is split into digits of [`DIGIT`] bits. An event is stored on the wheel of the highest digit in which its
+/// time differs from the current time, in the slot for that digit's value. The next event is therefore in the first
+/// occupied slot of the lowest occupied wheel. A slot with one event is popped directly; a fuller one cascades to the
+/// lower wheels. An event moves once or twice in practice, and at most once per digit. Events with equal times always
+/// share a slot, which preserves their order.
 #[derive(Debug)]
 pub(crate) struct Calendar<T> {
-    /// The time of what came last.
+    /// The time of the last popped event.
     now: u64,
     wheels: [Wheel; WHEELS],
-    /// Which wheels are in use, as bits.
+    /// A bitmap of the occupied wheels.
     used: u32,
-    /// The things, each with the next one of its slot; those that have come are chained, too.
+    /// The entries, linked into one list per slot and a free list.
     places: Vec<Place<T>>,
     free: u32,
 }
 
 const DIGIT: u32 = 6;
 const WHEELS: usize = u64::BITS.div_ceil(DIGIT) as usize;
-/// No place.
+/// The null entry index.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
@@ -35,12 +34,12 @@ struct Place<T> {
 
 #[derive(Clone, Copy, Debug)]
 struct Wheel {
-    /// Which slots are in use, as bits.
+    /// A bitmap of the occupied slots.
     used: u64,
     slots: [Slot; 1 << DIGIT],
 }
 
-/// The first and the last thing of a slot in use.
+/// The head and tail of an occupied slot's list.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     first: u32,
@@ -55,7 +54,7 @@ impl<T> Default for Calendar<T> {
 }
 
 impl<T> Calendar<T> {
-    /// Empties it and keeps its memory.
+    /// Empties the queue, keeping its allocations.
     pub(crate) fn clear(&mut self) {
         self.now = 0;
         self.wheels.iter_mut().for_each(|wheel| wheel.used = 0);
@@ -64,7 +63,7 @@ impl<T> Calendar<T> {
         self.free = NONE;
     }
 
-    /// Puts a thing down for a time; what should have happened already happens next.
+    /// Schedules an event. A time in the past is treated as the current time.
     pub(crate) fn push(&mut self, at: u64, thing: T) {
         let at = at.max(self.now);
         let place = self.free;
@@ -75,14 +74,14 @@ impl<T> Calendar<T> {
                 self.sort_in(at, place);
             }
             None => {
-                assert!(self.places.len() < NONE as usize, "a simulated run has got out of hand");
+                assert!(self.places.len() < NONE as usize, "too many pending events");
                 self.places.push(Place { at, next: NONE, thing: Some(thing) });
                 self.sort_in(at, self.places.len() as u32 - 1);
             }
         }
     }
 
-    /// Appends a thing to the slot of its time.
+    /// Appends an entry to the slot for its time.
     fn sort_in(&mut self, at: u64, place: u32) {
         let level = ((at ^ self.now) | 1).ilog2() / DIGIT;
         let digit = (at >> (level * DIGIT)) as usize % (1 << DIGIT);
@@ -98,7 +97,7 @@ impl<T> Calendar<T> {
         }
     }
 
-    /// The next thing, and its time.
+    /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(u64, T)> {
         loop {
             let level = self.used.trailing_zeros();
@@ -123,7 +122,7 @@ impl<T> Calendar<T> {
         }
     }
 
-    /// Goes on to the beginning of a slot's time, and spreads its things over the wheels below.
+    /// Advances to the start of a slot's time range and moves its events to the lower wheels.
     fn spread(&mut self, level: u32, digit: u32) {
         let wheel = &mut self.wheels[level as usize];
         let mut next = wheel.slots[digit as usize].first;
@@ -170,7 +169,7 @@ mod tests {
             let mut now = 0;
             for number in 0..300 {
                 if decide(0, number).chance(0.55) {
-                    // Near and far, and the same time again and again.
+                    // Mix near, far and equal times.
                     let ahead = decide(1, number).bits() >> decide(2, number).below(64).max(2);
                     calendar.push(now + ahead, number);
                     oracle.insert((now + ahead, number), ());

@@ -1,4 +1,4 @@
-//! What a simulated host has: a node's process, disk and clocks; a client host's.
+//! The state of simulated nodes and client hosts.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,38 +14,38 @@ use crate::event::{ClientInput, NodeInput};
 /// One node: its host's clocks and disk, and its process, if it has one.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
-    /// It has a process.
+    /// Whether the node has a process.
     pub(crate) up: bool,
-    /// Which process this is, from one.
+    /// The number of the current process, starting at 1.
     pub(crate) life: u32,
-    /// Counts starts that were asked for; only the last one counts.
+    /// The number of requested starts. Only the latest takes effect.
     pub(crate) starts: u32,
     /// A start is under way.
     pub(crate) starting: bool,
-    /// The process stands still.
+    /// Whether the process is paused.
     pub(crate) stopped: bool,
-    /// What waits to be handled: in a standstill, or until a slow node has its next turn.
+    /// Inputs queued while the node is paused or waiting for CPU time.
     pub(crate) inbox: VecDeque<NodeInput>,
-    /// Somebody comes to look at the inbox.
+    /// Whether a wake-up is scheduled to process the inbox.
     pub(crate) waking: bool,
-    /// The shares of the processor's time that faults leave it.
+    /// The CPU shares that active faults allow.
     pub(crate) slow: Vec<Share>,
-    /// How often it has come back under another address.
+    /// The number of address changes.
     pub(crate) moves: u32,
-    /// What faults leave its process too little of.
+    /// The other active process faults.
     pub(crate) wants: Wants,
     /// Timers that are set.
     pub(crate) timers: Vec<Timer>,
-    /// How often a timer was set.
+    /// The number of times that any timer was set.
     pub(crate) settings: u32,
     pub(crate) disk: Disk,
     pub(crate) clock: Clock,
-    /// What it last said of itself in this life.
+    /// The latest status reported by this incarnation.
     pub(crate) report: Option<Status>,
-    /// How many faults keep it down, and how many keep it stopped.
+    /// The number of faults that keep the node down; `paused_by` counts those that pause it.
     pub(crate) crashed_by: u32,
     pub(crate) paused_by: u32,
-    /// It stopped because its disk is broken.
+    /// Whether the node exited because of a broken disk or a memory limit.
     pub(crate) halted: bool,
     pub(crate) crashes: u64,
 }
@@ -53,16 +53,16 @@ pub(crate) struct Node {
 /// A timer that is set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timer {
-    /// Its number at the fleet.
+    /// The number that the type-erased node assigned.
     pub(crate) number: u32,
-    /// Which setting of a timer of the node this is.
+    /// Identifies the call that set this timer.
     pub(crate) setting: u32,
-    /// When it runs out, by the node's own clock.
+    /// The expiry time on the node's own clock.
     pub(crate) deadline: u64,
 }
 
 impl Node {
-    /// A new host in old memory.
+    /// Resets the host, keeping its allocations.
     pub(crate) fn reset(&mut self) {
         let mut inbox = std::mem::take(&mut self.inbox);
         let mut timers = std::mem::take(&mut self.timers);
@@ -82,30 +82,30 @@ pub(crate) fn role_name(role: Role) -> &'static str {
     role.name()
 }
 
-/// What is in force on one node's process, besides what keeps it down or stopped.
+/// The active faults on a node's process, other than crashes and pauses.
 #[derive(Debug, Default)]
 pub(crate) struct Wants {
     /// Crash loops, by the numbers of their faults.
     pub(crate) loops: Vec<u64>,
-    /// How many of its lives they have ended.
+    /// The number of kills by crash loops.
     pub(crate) looped: u64,
-    /// Faults that leave it too little memory.
+    /// The active memory faults.
     pub(crate) starving: Vec<u64>,
-    /// How often it has died of that.
+    /// The number of out-of-memory deaths.
     pub(crate) starved: u64,
-    /// Faults that leave it few descriptors, and how many each leaves.
+    /// The active descriptor faults, each with its remaining descriptors.
     pub(crate) spare: Vec<(u64, u32)>,
-    /// What is done to its messages.
+    /// The active message faults.
     pub(crate) tampered: Vec<HostHarm>,
 }
 
 impl Wants {
-    /// How long a message waits that would bring the node closer to a decision.
+    /// The delay for a message that would bring the node closer to a decision.
     pub(crate) fn stalls(&self) -> Duration {
         if self.tampered.is_empty() { Duration::ZERO } else { tampered(&self.tampered).1 }
     }
 
-    /// Whether it can have another connection; if so, it has it.
+    /// Reserves a descriptor for a new connection. Returns false if none is left.
     pub(crate) fn connects(&mut self) -> bool {
         if self.spare.iter().any(|(_, spare)| *spare == 0) {
             return false;
@@ -115,20 +115,20 @@ impl Wants {
     }
 }
 
-/// A client host: its clock, whether it stands still, and its own part in the workload.
+/// A client host: its clock, pause state and client-side logic.
 #[derive(Debug, Default)]
 pub(crate) struct ClientHost {
     pub(crate) clock: Clock,
     pub(crate) paused_by: u32,
     pub(crate) stopped: bool,
-    /// The shares of the processor's time that faults leave it.
+    /// The CPU shares that active faults allow.
     pub(crate) slow: Vec<Share>,
     pub(crate) inbox: VecDeque<(u32, u32, ClientInput)>,
     pub(crate) machine: Leases,
 }
 
 impl ClientHost {
-    /// The share of its time for which it runs.
+    /// The host's effective CPU share.
     pub(crate) fn share(&self) -> Share {
         least(&self.slow)
     }
@@ -142,21 +142,21 @@ impl ClientHost {
     }
 }
 
-/// Connections of a client host to a node that wait to be used again.
+/// The idle keep-alive connections from a client host to a node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Idle {
     pub(crate) count: u32,
-    /// The node's life that they were made with.
+    /// The incarnation of the node that accepted them.
     pub(crate) life: u32,
 }
 
-/// The share of its time for which a host runs: the least that faults leave it.
+/// The effective CPU share: the lowest that any fault allows.
 pub(crate) fn least(shares: &[Share]) -> Share {
     shares.iter().min().copied().unwrap_or(Share::ALL)
 }
 
-/// How long a node waits for its next turn on the processor, in nanoseconds. Of every slice it runs
-/// for the least of these shares; slices of different nodes begin at different times.
+/// The nanoseconds until a throttled node next runs. A node runs for its lowest share of each time slice, and the
+/// slices of different nodes are staggered.
 pub(crate) fn stands_still(shares: &[Share], node: u16, now: u64) -> u64 {
     if shares.is_empty() {
         return 0;

@@ -1,28 +1,23 @@
-//! The simulated world: a whole cluster, its network, disks, clocks and clients, in one thread and
-//! in virtual time.
+//! A deterministic simulator of a cluster, its network, disks, clocks and clients, on one thread in virtual time.
 //!
-//! [`World::run`] carries out a [`SimPlan`] with the same machines, generators, schedules and
-//! history as the real world, so that the same checkers judge both. Nothing happens between two
-//! events, so idle time costs nothing; and everything that happens follows from the plan and its
-//! seed, so that a run can be repeated exactly. There are no files, sockets, threads, wall clocks
-//! or random streams in here, and no map whose order could leak.
+//! [`Simulator::run`] executes a [`SimPlan`] with the same machines, generators, schedules and history format as a real
+//! run, so the same checkers apply. Time jumps from event to event, so idle time is free. A run is determined by its
+//! plan and seed and can be replayed exactly: this crate uses no files, sockets, threads, wall clocks, random streams
+//! or hash-map order.
 //!
-//! Each decision is a function of the seed and of what it is about (the n-th message of a link,
-//! the n-th sync of a disk): leaving out a fault or an operation leaves the others' decisions as
-//! they were, as far as the run itself still is what it was.
+//! Each decision is a function of the seed and a stable key, such as the n-th message of a link or the n-th sync of a
+//! disk. Removing a fault or an operation therefore leaves the other decisions unchanged, as far as the run itself
+//! stays the same.
 //!
-//! - [`SimPlan`] says what is run and how network, disks and clocks behave, and
-//!   which faults are injected: the same as in the real world.
-//! - [`Fleet`] is what is run: the machines of a cluster, behind a trait, so that the world is
-//!   compiled once for all of them. [`Typed`] makes one of any machine and a [`Service`], which
-//!   translates between a history's operations and the machine's requests.
-//! - [`SimRun`] is what comes out: the history, a hash of everything that happened, statistics,
-//!   and [`Coverage`]: which faults met whom in which situation.
-//! - [`Watch`] sees every event as it happens, for traces that people read.
+//! - [`SimPlan`] configures the run, its faults, and the behaviour of the network, disks and clocks.
+//! - [`ErasedNodes`] hides the machines behind a trait, so that the simulator is compiled only once. [`Typed`]
+//!   implements it for any machine and a [`Service`], which translates between history operations and the machine's
+//!   requests.
+//! - [`SimRun`] is the result: the history, a trace hash, statistics and fault [`Coverage`].
+//! - [`Watch`] observes every event, for readable traces.
 //!
-//! Inside, `state` holds everything that changes, in the vocabulary of the modules that it uses;
-//! `phases`, `clients`, `calls`, `connections`, `node`, `step` and `nemesis` each act upon it, and
-//! know no other's types; `simulator` hands each what comes.
+//! Internally, `state` holds all mutable state. `phases`, `clients`, `calls`, `connections`, `node`, `step` and
+//! `nemesis` act on it without using each other's types, and `simulator` dispatches events to them.
 
 mod calls;
 mod clients;

@@ -1,9 +1,8 @@
-//! What harmed links do to messages, beyond being cut or slow by the same for all.
+//! Per-packet link faults: all except cuts and constant delays.
 //!
-//! A message is taken for one packet, as large as the message is when it is encoded, and the headers.
-//! Its fate is a function of the seed, the link and its number on the link, so that it stays the
-//! same whatever else is harmed. What follows from a lost or damaged packet depends on the transport
-//! and is told in [`crate::connections`] and [`crate::clients`].
+//! A message is modelled as one packet of its encoded size plus headers. Its fate depends only on the seed, the link
+//! and its sequence number, so faults elsewhere don't change it. The consequences of loss and corruption depend on the
+//! transport; see [`crate::connections`] and [`crate::calls`].
 
 use duress_core::seed::Seed;
 use duress_fault::{Checksum, LinkHarm};
@@ -12,26 +11,26 @@ use crate::plan::nanos;
 
 /// Bytes of the headers around a message: IP, TCP with time stamps, and the frame's own.
 pub(crate) const HEADERS: u32 = 20 + 32 + 12;
-/// As in the fabric: a link of low rate has a queue for so many bytes, or so many nanoseconds.
+/// The queue limit of a rate-limited link, in bytes and in nanoseconds, as in the fabric.
 const QUEUE: (u64, u64) = (64 << 10, 100_000_000);
-/// What becomes of one packet. The default is that it arrives like any other.
+/// The effect of link faults on one packet. The default is normal delivery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fate {
-    /// It doesn't arrive, or in a state that the receiving host doesn't take.
+    /// The packet is dropped, or rejected by the receiving kernel.
     pub(crate) lost: bool,
-    /// It arrives damaged, and the receiving program finds out.
+    /// The packet arrives corrupted, and the receiving program detects that.
     pub(crate) damaged: bool,
-    /// Its connection is reset.
+    /// The connection is reset.
     pub(crate) reset: bool,
-    /// It arrives twice.
+    /// The packet is duplicated.
     pub(crate) twice: bool,
-    /// It is held back so that others overtake it, where the transport lets them.
+    /// The packet is held back so that others overtake it, if the transport allows.
     pub(crate) reordered: bool,
-    /// By how many nanoseconds it is late.
+    /// The extra delay, in nanoseconds.
     pub(crate) later: u64,
 }
 
-/// A harm in force on a link.
+/// An active fault on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct InForce {
     link: u32,
@@ -39,17 +38,17 @@ struct InForce {
     since: u64,
 }
 
-/// What is in force on all links.
+/// The active faults of all links.
 #[derive(Debug, Default)]
 pub(crate) struct Harms {
     in_force: Vec<InForce>,
-    /// Per link: when the last packet has left it, if its rate is limited.
+    /// Per rate-limited link: the time at which the last packet finishes transmitting.
     free_at: Vec<u64>,
-    /// Per link: packets that were lost, damaged, doubled, held back or answered by a reset.
+    /// Per link: the number of packets that faults have affected.
     pub(crate) harmed: Vec<u64>,
 }
 
-/// What a decision is about; the first word of its key.
+/// Decision topics, used as the first word of a decision's key.
 mod about {
     pub(super) const LOSS: u64 = 0x4c01;
     pub(super) const DELAY: u64 = 0x4c02;
@@ -77,7 +76,7 @@ impl Harms {
         }
     }
 
-    /// Whether any link is harmed.
+    /// Whether no link has an active fault.
     #[inline]
     pub(crate) fn none(&self) -> bool {
         self.in_force.is_empty()
@@ -100,17 +99,17 @@ impl Harms {
         })
     }
 
-    /// Whether what is sent on a link is answered by resets.
+    /// Whether a link resets connections.
     pub(crate) fn resets(&self, link: usize) -> bool {
         self.on(link).any(|one| one.harm == LinkHarm::Reset)
     }
 
-    /// Whether it matters how large a packet on a link is.
+    /// Whether a link's faults depend on the packet size.
     pub(crate) fn weighs(&self, link: usize) -> bool {
         self.on(link).any(|one| matches!(one.harm, LinkHarm::Bandwidth { .. } | LinkHarm::BlackHole { .. }))
     }
 
-    /// The fate of a packet of so many bytes. `key` names the link in decisions.
+    /// The fate of a packet of `size` bytes. `key` identifies the link in decisions.
     pub(crate) fn fate(&self, seed: Seed, (link, key): (usize, u64), number: u64, size: u32, now: u64) -> Fate {
         let mut fate = Fate::default();
         for (nth, one) in self.on(link).enumerate() {
@@ -147,14 +146,14 @@ impl Harms {
         fate
     }
 
-    /// When a packet has left a link of limited rate, or nothing if the queue is full.
+    /// The time at which a packet leaves a rate-limited link; `None` if the queue is full.
     fn leaves(&self, link: usize, size: u32, rate: u64, now: u64) -> Option<u64> {
         let takes = |bytes: u64| bytes.saturating_mul(8_000_000_000) / rate.max(1);
         let starts = self.free_at[link].max(now);
         (starts - now <= takes(QUEUE.0).max(QUEUE.1)).then(|| starts + takes(u64::from(size)))
     }
 
-    /// A packet meets its fate, which is counted.
+    /// Decides a packet's fate and updates the link's counter and queue.
     pub(crate) fn meet(&mut self, seed: Seed, names: (usize, u64), number: u64, size: u32, now: u64) -> Fate {
         let fate = self.fate(seed, names, number, size, now);
         let link = names.0;
@@ -234,7 +233,7 @@ mod tests {
             }
         }
         assert!(lost > 100 && last <= 64 * 8_192_000 + 16_000_000, "{lost} lost, the last after {last} ns");
-        assert_eq!(harms.meet(Seed(1), LINK, 0, 1000, 60_000_000_000).later, 8_000_000, "it is free again");
+        assert_eq!(harms.meet(Seed(1), LINK, 0, 1000, 60_000_000_000).later, 8_000_000, "the queue has drained");
     }
 
     #[test]

@@ -1,10 +1,9 @@
-//! Links between hosts, and what is done to them.
+//! The simulated links and connections between hosts.
 //!
-//! Hosts are numbered: the nodes first, then the client hosts. Every directed pair of hosts is a
-//! link. Nodes that talk over connections have one connection per directed pair, as the bundled
-//! nodes have; what happens to it when its link is cut follows the real node's transport: packets
-//! are sent again at growing intervals, a second without acknowledgement breaks the connection,
-//! what was in flight is lost with it, and new connections are tried five times a second.
+//! Hosts are indexed with the nodes first, then the client hosts. Every ordered pair of hosts is a link. With the
+//! stream transport, every ordered pair of nodes also has one connection, which models the real node's transport:
+//! packets are retransmitted at growing intervals, a second without an acknowledgement breaks the connection and loses
+//! the messages in flight, and reconnection is attempted five times a second.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -16,12 +15,12 @@ use crate::plan::{Compiled, Network, Transport};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// When a packet that was not acknowledged is sent again, since it was sent first; TCP doubles
-/// the interval each time.
+/// The retransmission times of an unacknowledged packet, measured from the first transmission. TCP doubles the interval
+/// each time.
 pub(crate) const RESEND: [u64; 3] = [200 * MILLISECOND, 600 * MILLISECOND, 1000 * MILLISECOND];
-/// A client's connection is not given up by the system, whether or not the client itself still
-/// waits: a request that its client has given up long ago reaches its node once the link is whole.
-/// (It goes on for longer; by then a run is over.)
+/// The retransmission times on a client's connection. The kernel keeps retransmitting after the client has given up, so
+/// an abandoned request can reach its node once the link heals. Real TCP continues for longer, but a run has ended by
+/// then.
 pub(crate) const RESEND_CLIENT: [u64; 8] = [
     200 * MILLISECOND,
     600 * MILLISECOND,
@@ -32,24 +31,24 @@ pub(crate) const RESEND_CLIENT: [u64; 8] = [
     25_400 * MILLISECOND,
     51_000 * MILLISECOND,
 ];
-/// Without acknowledgement for so long, a connection between nodes is dead.
+/// A connection between nodes breaks after this long without an acknowledgement.
 pub(crate) const UNACKNOWLEDGED: u64 = 1000 * MILLISECOND;
-/// The pause before the first attempt to connect again, and the greatest.
+/// The initial and maximum reconnection backoff.
 pub(crate) const BACKOFF: (u64, u64) = (20 * MILLISECOND, 200 * MILLISECOND);
-/// A client waits so long for a connection.
+/// A client's connect timeout.
 pub(crate) const CONNECT: u64 = 500 * MILLISECOND;
-/// So many messages are kept for a node that can't be reached; when there are more, all of them
-/// are dropped. The real node counts bytes: about as many messages.
+/// The maximum number of messages queued for an unreachable node. On overflow, all are dropped. The real node has a
+/// roughly equivalent limit in bytes.
 pub(crate) const MAX_WAITING: usize = 512;
 
-/// How a connection stands.
+/// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// It carries messages.
+    /// Established and working.
     Up,
-    /// Something was sent that has not been acknowledged since.
+    /// Sent data has not been acknowledged.
     Stalled { since: u64, resends: u8 },
-    /// There is none; another attempt comes after this pause.
+    /// Disconnected; the next attempt follows after `backoff`.
     Down { backoff: u64 },
 }
 
@@ -57,17 +56,17 @@ pub(crate) enum State {
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) state: State,
-    /// Changes whenever what is planned for the connection is void.
+    /// Incremented to invalidate the connection's pending timers.
     pub(crate) epoch: u32,
-    /// The life of the receiver that it was made with.
+    /// The receiver's incarnation when the connection was made.
     pub(crate) life: u32,
-    /// When the last message arrives: none arrives before an earlier one.
+    /// The arrival time of the last message, used to preserve order.
     pub(crate) last_arrival: u64,
-    /// What waits to be sent, or sent again.
+    /// Messages awaiting transmission or retransmission.
     pub(crate) waiting: VecDeque<Held>,
-    /// Whether messages get through though they are not acknowledged (the way back is cut).
+    /// Whether messages arrive but their acknowledgements don't, because the reverse link is cut.
     pub(crate) deaf: bool,
-    /// Since when what is sent has been lost, each time it was sent again.
+    /// The start of the current series of consecutive losses.
     pub(crate) losing_since: Option<u64>,
 }
 
@@ -92,25 +91,25 @@ pub(crate) struct Links {
     nodes: usize,
     pub(crate) transport: Transport,
     pub(crate) latency: Compiled,
-    /// Per link: by what it is slower than the latency says, in 1/256.
+    /// Per link: the latency multiplier, in units of 1/256.
     factors: Vec<u32>,
     /// Per link: how many faults cut it.
     cuts: Vec<u16>,
-    /// Per link: the greatest delay in force, in nanoseconds.
+    /// Per link: the longest active delay, in nanoseconds.
     delays: Vec<u64>,
-    /// Per link: every delay in force.
+    /// All active delays, each with its link.
     delayed: Vec<(u32, u64)>,
-    /// Gives messages their numbers; with the link's key, the key of their decisions.
+    /// Assigns sequence numbers. A message's number and its link's key form the key of its decisions.
     pub(crate) numbers: Numberer,
-    /// Per link: what names it in decisions, however many hosts there are.
+    /// Per link: its key in decisions, independent of the number of hosts.
     keys: Vec<u64>,
-    /// Per link: the messages that are left to chance; empty if all are.
+    /// Per link: the messages whose delivery is randomized. Empty if all are.
     chance: Vec<Vec<RangeInclusive<u64>>>,
     /// Per link: packets dropped by cuts.
     pub(crate) dropped: Vec<u64>,
-    /// What else is done to links.
+    /// The other active link faults.
     pub(crate) harms: Harms,
-    /// The time.
+    /// The current time.
     pub(crate) now: u64,
     /// Per directed pair of nodes.
     pub(crate) connections: Vec<Connection>,
@@ -138,7 +137,7 @@ impl Default for Links {
     }
 }
 
-/// What names a host in decisions. It doesn't change when there are more or fewer nodes.
+/// A host's key in decisions, independent of the number of nodes.
 pub(crate) fn host_key(host: usize, nodes: usize) -> u64 {
     match host.checked_sub(nodes) {
         None => host as u64,
@@ -152,7 +151,7 @@ fn refill<T: Clone>(vec: &mut Vec<T>, length: usize, with: T) {
 }
 
 impl Links {
-    /// Whole links between so many hosts. `slower` draws a link's factor, from 0.0 to 1.0.
+    /// Resets to fault-free links. `slower` draws a link's slowdown, from 0.0 to 1.0.
     pub(crate) fn reset(
         &mut self,
         nodes: usize,
@@ -198,7 +197,7 @@ impl Links {
         from * self.nodes + to
     }
 
-    /// Whose connection that is.
+    /// The sender and receiver of a connection.
     pub(crate) fn ends(&self, connection: usize) -> (usize, usize) {
         (connection / self.nodes, connection % self.nodes)
     }
@@ -209,7 +208,7 @@ impl Links {
         self.cuts[link] == 0 && (self.harms.none() || !self.harms.flapped(link, self.now))
     }
 
-    /// A packet meets a link: whether it gets through. One that doesn't is counted.
+    /// Whether a packet passes a link. Counts the packet if it is dropped.
     #[inline]
     pub(crate) fn passes(&mut self, from: usize, to: usize) -> bool {
         let link = self.link(from, to);
@@ -218,8 +217,7 @@ impl Links {
         open
     }
 
-    /// From now on only these messages of a link are left to chance, and of other links only those
-    /// that are given likewise.
+    /// Restricts randomization to these messages of a link, and to those given for other links in further calls.
     pub(crate) fn leave_to_chance(&mut self, link: Option<usize>, messages: &[RangeInclusive<u64>]) {
         self.chance.resize_with(self.hosts * self.hosts, Vec::new);
         if let Some(link) = link {
@@ -227,24 +225,24 @@ impl Links {
         }
     }
 
-    /// Whether nothing unusual may happen to a message.
+    /// Whether a message is exempt from random latency, loss, duplication and reordering.
     #[inline]
     pub(crate) fn ordinary(&self, link: usize, number: u64) -> bool {
         !self.chance.is_empty() && !self.chance[link].iter().any(|range| range.contains(&number))
     }
 
-    /// What names a link in decisions.
+    /// A link's key in decisions.
     #[inline]
     pub(crate) fn key(&self, link: usize) -> u64 {
         self.keys[link]
     }
 
-    /// The number of the next message of a link; of a node's link to itself: of its disk's next sync.
+    /// The next sequence number on a link. A node's link to itself numbers its disk syncs.
     pub(crate) fn number(&mut self, link: usize) -> u64 {
         self.numbers.next(link, self.now)
     }
 
-    /// How long a message takes that would take `drawn` on a link like any other.
+    /// Applies a link's multiplier and active delay to the base latency `drawn`.
     pub(crate) fn takes(&self, link: usize, drawn: u64) -> u64 {
         let factor = self.factors[link];
         let own = if factor == 256 { drawn } else { drawn / 256 * u64::from(factor) };

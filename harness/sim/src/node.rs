@@ -1,4 +1,4 @@
-//! Nodes' processes: how they start and how they end.
+//! Starts and stops simulated node processes.
 
 use duress_scheduler::{Departure, Fencing};
 use duress_target_api::NodeId;
@@ -13,20 +13,20 @@ use crate::state::{Running, about, kind};
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// It is killed; what it wrote is with the operating system.
+    /// The process is killed. Writes that reached the kernel survive.
     Killed,
-    /// Its host loses its power. What was not synced is lost.
+    /// The host loses power and its unsynced writes.
     PowerLoss {
-        /// Some of that may survive.
+        /// Unsynced writes may survive partially.
         torn: bool,
         /// Later records may survive while an earlier one is lost.
         reorder: bool,
     },
 }
 
-/// The controller takes this long to shut a node off, or to say that it did, in nanoseconds.
+/// The controller's latency for fencing a node or confirming it, in nanoseconds.
 pub(crate) const CONTROL: u64 = 1_000_000;
-/// And now and then as long as this.
+/// The controller's occasional worst-case latency.
 pub(crate) const SLOW_CONTROL: u64 = 400 * CONTROL;
 
 impl Running<'_> {
@@ -69,7 +69,7 @@ impl Running<'_> {
         self.trace(kind::STARTED, u64::from(node));
         if left == Left::Damaged {
             match self.s.nodes[place].disk.is_flipped() {
-                // It may when the damage is mended.
+                // The node can start once the bit flip is healed.
                 true => self.s.nodes[place].halted = true,
                 false => self.exits(node, "can't start: its log is damaged"),
             }
@@ -98,7 +98,7 @@ impl Running<'_> {
         self.node_is_back(node, true);
     }
 
-    /// What waited for a process that is gone.
+    /// Discards the inputs queued for an exited process.
     fn empty_inbox(&mut self, node: usize) {
         for input in self.s.nodes[node].inbox.drain(..) {
             if let NodeInput::Message { message: held, .. } | NodeInput::Request { request: held, .. } = input {
@@ -107,7 +107,7 @@ impl Running<'_> {
         }
     }
 
-    /// Ends a node's process, and what its host does for it.
+    /// Ends a node's process with its timers and connections. Returns whether it was running or starting.
     fn end_process(&mut self, node: u16) -> bool {
         let place = usize::from(node);
         let state = &mut self.s.nodes[place];
@@ -134,7 +134,7 @@ impl Running<'_> {
     pub(crate) fn kill(&mut self, node: u16, death: Death) {
         if !self.end_process(node) {
             if let Death::PowerLoss { .. } = death {
-                // What a killed process left with the operating system goes as well.
+                // Unsynced data from an earlier killed process is lost too.
                 self.s.nodes[usize::from(node)].disk.power_loss(self.fleet);
             }
             return;
@@ -157,7 +157,7 @@ impl Running<'_> {
         }
     }
 
-    /// A node's process ends by itself, and nobody asked it to.
+    /// Handles an unexpected exit of a node.
     pub(crate) fn exits(&mut self, node: u16, why: &str) {
         self.kill(node, Death::Killed);
         let what = format!("{} {why}", self.plan.course.nodes[usize::from(node)]);
@@ -173,7 +173,7 @@ impl Running<'_> {
         self.s.nodes[usize::from(node)].halted = true;
     }
 
-    /// A node had asked for another one to be shut off: pulls the plug and tells it so.
+    /// Handles a fencing request: kills the victim and notifies the requester.
     pub(crate) fn fence(&mut self, asker: u16, life: u32, victim: u16) {
         let (wisher, state) = (&self.s.nodes[usize::from(asker)], self.s.nodes.get(usize::from(victim)));
         let (lives, runs) = (wisher.up() && wisher.life == life, state.is_some_and(|node| node.up() || node.starting));

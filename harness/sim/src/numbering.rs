@@ -1,9 +1,8 @@
-//! The numbers of messages and syncs, which are the keys of their decisions.
+//! Sequence numbers of messages and syncs, which are the keys of their random decisions.
 //!
-//! Normally they are counted. That has a price when a run is to be made smaller: without one early
-//! operation every later message of a link has another number, and so takes another time. A run can
-//! therefore keep the numbers of another one *by time*: what is sent when something was sent there has
-//! that one's number, and so meets the same fate, whatever was left out before.
+//! Plain counting hinders shrinking: removing one early operation renumbers every later message on a link and so
+//! changes its latency. A run can therefore reuse the numbers of another run *by time*. A message sent at the same time
+//! as in that run gets the same number and the same fate, regardless of what was removed before it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,19 +12,18 @@ use duress_core::history::Host;
 /// How messages and syncs get their numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Numbering {
-    /// They are counted, those of each link and of each disk for themselves.
+    /// Count separately for each link and disk.
     #[default]
     Counted,
-    /// Likewise, and the run [tells](crate::SimRun::numbers) which they were, as it does of those kept.
+    /// Count, and [return](crate::SimRun::numbers) the numbers in the result. Replayed numbers are returned too.
     Told,
-    /// As in another run: each has the number of what was sent there on the same link at the same
-    /// time, or else last before it. Where nothing was, or a few have had that number already, it
-    /// gets a new one.
+    /// Reuse another run's numbers. A message takes the number of the latest message sent on the same link at or before
+    /// that time. If there is none, or that number has been reused too often, it gets a fresh one.
     Kept(Numbers),
 }
 
-/// A link, and when each of its messages was sent, in nanoseconds since the run began, with its number;
-/// ascending. A disk is its node's link to itself.
+/// A link with the send time (nanoseconds since the start) and number of each message, in time order. A disk is
+/// represented as its node's link to itself.
 pub type Numbered = ((Host, Host), Vec<(u64, u64)>);
 
 /// The numbers that messages and syncs had in a run. Cheap to clone.
@@ -35,12 +33,12 @@ pub struct Numbers(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     links: Vec<Numbered>,
-    /// Of all of them, so that they are quickly compared and named.
+    /// A hash of all numbers, for fast comparison and display.
     digest: u64,
 }
 
 impl Numbers {
-    /// These, ordered by link; the times of a link must ascend.
+    /// Sorts the entries by link. The times of each link must be ascending.
     pub fn new(mut links: Vec<Numbered>) -> Numbers {
         links.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         let mut digest = crate::Digest::default();
@@ -51,7 +49,7 @@ impl Numbers {
         Numbers(Arc::new(Inner { digest: digest.value(), links }))
     }
 
-    /// Every link that has any, in order.
+    /// The links that have numbers, in order.
     pub fn links(&self) -> &[Numbered] {
         &self.0.links
     }
@@ -71,32 +69,32 @@ impl fmt::Debug for Numbers {
     }
 }
 
-/// So many more messages may have the number of one that is kept. Were there no end to it, one that was
-/// lost would cut its link for good, and a sound cluster would be found not to recover.
+/// The maximum number of additional messages that may reuse one number. Without a limit, one lost message would cut its
+/// link permanently, and a correct cluster would appear not to recover.
 const LENT: u32 = 8;
-/// New numbers are counted from here, where no run has got to.
+/// The base of fresh numbers, beyond any that a run reaches by counting.
 const NEW: u64 = 1_000_000_000;
 
-/// Where a link stands among the numbers that are kept.
+/// A link's position in the replayed numbers.
 #[derive(Clone, Copy, Debug)]
 struct Place {
-    /// Which of the links it is.
+    /// The index of the link in the replayed numbers.
     link: u32,
-    /// So many of its messages are past.
+    /// The number of recorded messages already passed.
     past: u32,
-    /// So many others have had the number of the last of them.
+    /// How many additional messages have reused the last number.
     lent: u32,
 }
 
 impl Place {
-    /// The number of what is sent now, if there is one for it.
+    /// The replayed number for a message sent now, if any.
     fn number(&mut self, kept: &Numbers, now: u64) -> Option<u64> {
         let numbers = &kept.links()[self.link as usize].1;
         let sent = |past: u32| numbers.get(past as usize).map(|(sent, _)| *sent);
         while sent(self.past).is_some_and(|sent| sent < now) {
             (self.past, self.lent) = (self.past + 1, 0);
         }
-        // Of several at the same time each is taken once.
+        // Messages sent at the same time each take their own number.
         if sent(self.past) == Some(now) {
             (self.past, self.lent) = (self.past + 1, 0);
         } else if self.lent < LENT {
@@ -108,22 +106,22 @@ impl Place {
     }
 }
 
-/// What gives numbers during a run.
+/// Assigns the numbers during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Numberer {
-    /// Per link: so many have been counted.
+    /// The counter of each link.
     counts: Vec<u64>,
-    /// Whether anything but counting is to be done.
+    /// Whether numbers are recorded or replayed.
     more: bool,
-    /// What is told: link, time, number.
+    /// The recorded link, time and number of each message.
     told: Vec<(u32, u64, u64)>,
     kept: Numbers,
-    /// Per link, if numbers are kept.
+    /// The cursor of each link, when replaying.
     places: Vec<Option<Place>>,
 }
 
 impl Numberer {
-    /// Nothing has been sent. `place` finds a host's number.
+    /// Resets for a new run. `host_index` looks up a host's index.
     pub(crate) fn reset(&mut self, hosts: usize, numbering: &Numbering, place: impl Fn(&Host) -> Option<usize>) {
         self.counts.clear();
         self.counts.resize(hosts * hosts, 0);
@@ -166,7 +164,7 @@ impl Numberer {
         number
     }
 
-    /// What was to be told. `name` is a host's name.
+    /// Returns the recorded numbers. `name` maps an index to its host's name.
     pub(crate) fn tell(&mut self, name: impl Fn(usize) -> Host, hosts: usize) -> Numbers {
         self.told.sort_by_key(|(link, ..)| *link);
         let links = self.told.chunk_by(|a, b| a.0 == b.0).map(|chunk| {

@@ -1,86 +1,85 @@
-//! Seeing a run as it happens.
+//! Observing the internal events of a run.
 
 use std::fmt::Debug;
 
 use duress_core::history::Time;
 use duress_target_api::NodeId;
 
-/// Something that happened inside the cluster. What clients ask and are told, and what is done to
-/// the cluster, stands in the history.
+/// An event inside the cluster. Client operations and faults are in the history instead.
 #[derive(Debug)]
 pub enum Happening<'a> {
-    /// A node's process runs, with so many records on its disk.
+    /// A node has started.
     Started {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// How many records it recovered.
+        /// The number of recovered records.
         records: usize,
     },
     /// A node sends a message.
     Sent {
-        /// Who sends.
+        /// The sender.
         from: NodeId,
-        /// To whom.
+        /// The recipient.
         to: NodeId,
-        /// What.
+        /// The message.
         message: &'a dyn Debug,
     },
     /// A message reaches a node.
     Received {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// Who gets it.
+        /// The recipient.
         to: NodeId,
-        /// What.
+        /// The message.
         message: &'a dyn Debug,
     },
     /// A message, or all that was in flight on a connection, is lost.
     Lost {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// Who will not get it.
+        /// The intended recipient.
         to: NodeId,
-        /// How many messages.
+        /// The number of lost messages.
         messages: usize,
     },
     /// A timer fires.
     Timer {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// Which timer.
+        /// The timer.
         timer: &'a dyn Debug,
     },
-    /// Everything a node had written up to here is on its disk.
+    /// A sync has completed.
     Synced {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// The position of the last durable write of this life.
+        /// The position of the last durable write of this incarnation.
         through: u64,
     },
     /// A client's request reaches a node.
     Request {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// What is asked.
+        /// The request.
         request: &'a dyn Debug,
     },
     /// A node answers a client.
     Answer {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// What it says.
+        /// The response.
         response: &'a dyn Debug,
     },
     /// A node's process has ended.
     Down {
-        /// Which node.
+        /// The node.
         node: NodeId,
     },
 }
 
-/// Sees everything that happens, in order. Whatever it does, it doesn't change the run.
+/// Receives every event in order. An observer can't affect the run.
 pub trait Watch {
-    /// Something happens.
+    /// Handles one event.
     fn on(&mut self, at: Time, what: Happening<'_>);
 }
 

@@ -238,7 +238,7 @@ impl Running<'_> {
         }
     }
 
-    /// Puts on record how many messages nodes have sent each other by now, and how long they were.
+    /// Records the number and total size of the messages sent between nodes so far.
     fn count_messages(&mut self) {
         let (messages, bytes) = (self.s.stats.messages, self.plan.weighs.then_some(self.s.stats.bytes));
         for (what, count) in [("messages", Some(messages)), ("bytes", bytes)] {
@@ -249,7 +249,7 @@ impl Running<'_> {
         }
     }
 
-    /// The nodes that have not answered, and what is known of why.
+    /// The nodes that have not answered a probe, each with a diagnosis.
     fn stuck(&self) -> Vec<(duress_core::history::Host, String)> {
         let mut stuck = Vec::new();
         for seat in &self.s.seats {

@@ -1,4 +1,4 @@
-//! What is to be simulated.
+//! The configuration of a simulated run.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -14,29 +14,29 @@ use crate::Numbering;
 /// One run. There may be at most 1024 nodes and 4096 processes at a time.
 #[derive(Clone, Debug)]
 pub struct SimPlan {
-    /// What every world is asked for alike.
+    /// The configuration shared with real runs.
     pub course: Course,
     /// The run is cut short after this many events: the bound on time and memory.
     pub max_events: u64,
-    /// How messages travel.
+    /// The network model.
     pub network: Network,
-    /// Which messages' travel is left to chance.
+    /// The messages whose delivery is randomized.
     pub chance: Chance,
-    /// How messages and syncs get the numbers that their decisions are drawn by.
+    /// The numbering of messages and syncs, which keys their random decisions.
     pub numbering: Numbering,
-    /// How disks behave.
+    /// The disk model.
     pub disk: Disk,
-    /// How clocks differ.
+    /// The clock error.
     pub clocks: Clocks,
     /// How long a node's process takes to start.
     pub startup: Latency,
-    /// Whether the bytes that nodes send each other are counted: they are encoded for that.
+    /// Whether to count the bytes sent between nodes, which requires encoding every message.
     pub weighs: bool,
 }
 
 impl SimPlan {
-    /// A plan with `nodes` nodes (`n1`, `n2`, …), `clients` client hosts (`c1`, …), one process on
-    /// each, no faults, a quick network, sound disks and nearly true clocks.
+    /// A plan with `nodes` nodes (`n1`, `n2`, …), `clients` client hosts (`c1`, …) with one process each, no faults, a
+    /// fast network, healthy disks and accurate clocks.
     pub fn new(nodes: usize, clients: usize, time: Duration, seed: Seed) -> SimPlan {
         let names = |letter: &str, count| (1..=count).map(|n| smol_str::format_smolstr!("{letter}{n}")).collect();
         SimPlan {
@@ -62,26 +62,26 @@ impl SimPlan {
     }
 }
 
-/// How long something takes: evenly distributed, with an occasional outlier.
+/// A uniform latency distribution with occasional outliers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Latency {
-    /// The least.
+    /// The minimum.
     pub low: Duration,
-    /// The most, outliers apart.
+    /// The maximum, excluding outliers.
     pub high: Duration,
     /// The share of outliers.
     pub spikes: f64,
-    /// By how much an outlier takes longer.
+    /// The extra latency of an outlier.
     pub spike: Duration,
 }
 
 impl Latency {
-    /// Evenly distributed, without outliers.
+    /// A uniform distribution without outliers.
     pub const fn between(low: Duration, high: Duration) -> Latency {
         Latency { low, high, spikes: 0.0, spike: Duration::ZERO }
     }
 
-    /// In nanoseconds, for the inner loop.
+    /// Converts to nanoseconds for the hot path.
     pub(crate) fn compile(self) -> Compiled {
         let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX >> 8);
         Compiled {
@@ -103,13 +103,12 @@ pub(crate) struct Compiled {
 }
 
 impl Compiled {
-    /// The time in the middle, outliers apart.
+    /// The midpoint, excluding outliers.
     pub(crate) fn middle(&self) -> u64 {
         self.low + self.span / 2
     }
 
-    /// The time that a decision means. The upper bits choose the time, the lower ones whether it
-    /// is an outlier.
+    /// Draws a latency. The decision's upper bits choose the time, and its lower bits decide whether it is an outlier.
     pub(crate) fn draw(&self, decision: Decision) -> u64 {
         let outlier = self.spikes > 0 && (decision.bits() as u32) < self.spikes;
         self.low + decision.below(self.span) + if outlier { self.spike } else { 0 }
@@ -119,30 +118,30 @@ impl Compiled {
 /// How messages between nodes travel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// Like the bundled nodes' TCP connections. Messages of a link arrive in order; a lost packet
-    /// delays what is behind it. A connection that gets no acknowledgement for a second breaks:
-    /// what was in flight is lost, and once the link is whole again a new connection is made.
+    /// Like the bundled nodes' TCP connections. Messages arrive in order, and a lost packet delays those behind it. A
+    /// connection breaks after a second without an acknowledgement, losing the messages in flight, and is
+    /// re-established once the link heals.
     Stream,
-    /// Each message for itself: it may be lost, arrive twice, and overtake others.
+    /// Independent messages, which may be lost, duplicated or reordered.
     Datagram,
 }
 
-/// How messages travel.
+/// The network model.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Network {
-    /// How long a message takes.
+    /// The base latency of a message.
     pub latency: Latency,
-    /// Each directed link is slower than that by a factor of its own, from 1 to this.
+    /// Each directed link multiplies the latency by its own factor, from 1 to this value.
     pub spread: f64,
     /// How messages between nodes travel. Clients always use connections.
     pub transport: Transport,
-    /// The share of messages that are lost; on connections they are sent again after a while.
+    /// The probability of losing a message. Connections retransmit it.
     pub loss: f64,
     /// The share of datagrams that arrive twice.
     pub duplicate: f64,
-    /// The share of datagrams that are held up by [`reorder_by`](Network::reorder_by) or less.
+    /// The probability of delaying a datagram by up to [`reorder_by`](Network::reorder_by).
     pub reorder: f64,
-    /// By how much, at most.
+    /// The maximum delay of a reordered datagram.
     pub reorder_by: Duration,
 }
 
@@ -161,30 +160,30 @@ impl Default for Network {
     }
 }
 
-/// Which messages' travel is left to chance. Every other message is ordinary: it takes the time in
-/// the middle of what the network's latency says, and is neither lost nor repeated nor held up.
+/// The messages whose delivery is randomized. Every other message has the midpoint latency and is not lost, duplicated
+/// or reordered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Chance {
-    /// Every message's.
+    /// All messages.
     #[default]
     All,
-    /// Only these: for each directed link, the numbers of its messages, counted from one.
+    /// Only these message numbers on each directed link, starting at 1.
     Only(BTreeMap<(Host, Host), Vec<RangeInclusive<u64>>>),
 }
 
-/// How disks behave.
+/// The disk model.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Disk {
     /// How long a sync takes.
     pub sync: Latency,
-    /// What a crash does to a disk.
+    /// The effect of a crash.
     pub crash: Crash,
-    /// The share of restarts that find one bit of a record that had been durable flipped.
+    /// The probability that a restart finds a flipped bit in a durable record.
     pub corruption: f64,
 }
 
 impl Default for Disk {
-    /// Syncs of 0.2 to 2 ms; crashes leave what was written.
+    /// Syncs take 0.2 to 2 ms, and crashes kill only the process.
     fn default() -> Disk {
         Disk {
             sync: Latency::between(Duration::from_micros(200), Duration::from_millis(2)),
@@ -194,23 +193,23 @@ impl Default for Disk {
     }
 }
 
-/// What a crash does to a disk.
+/// The effect of a crash on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// The process is killed: what it had handed to the operating system stays.
+    /// The process is killed. Writes that reached the kernel survive.
     Kill,
-    /// The power fails: what was not synced is lost, or a part of it, or is torn.
+    /// The power fails. Unsynced writes are lost wholly or partly, or torn.
     Power,
-    /// Either, by the seed.
+    /// The seed chooses for each crash.
     Either,
 }
 
-/// How clocks differ from each other. Each host draws its own from the seed.
+/// The bounds on clock error. Each host draws its own error from the seed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Clocks {
-    /// A wall clock is ahead of or behind the true time by this much at most.
+    /// The maximum offset of a wall clock from true time.
     pub offset: Duration,
-    /// A clock runs fast or slow by this much at most, in parts per million.
+    /// The maximum drift, in parts per million.
     pub drift_ppm: u32,
 }
 
@@ -221,7 +220,7 @@ impl Default for Clocks {
     }
 }
 
-/// A time in nanoseconds; what is too long is shorter, and long enough.
+/// Converts to nanoseconds. An overflowing duration becomes one that outlasts any run.
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX >> 2)
 }

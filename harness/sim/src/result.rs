@@ -1,4 +1,4 @@
-//! What comes out of a run.
+//! The result of a simulated run.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use duress_core::history::{Event, Host};
 
 use crate::{Coverage, Numbers};
 
-/// A run that is over.
+/// A finished run.
 #[derive(Clone, Debug)]
 pub struct SimRun {
     /// The history.
@@ -15,55 +15,54 @@ pub struct SimRun {
     pub trace_hash: u64,
     /// How the run ended.
     pub ended: Ended,
-    /// What it took.
+    /// Execution statistics.
     pub stats: Stats,
-    /// What it tested.
+    /// The fault coverage.
     pub coverage: Coverage,
-    /// The numbers of its messages and syncs; none if they were just [counted](crate::Numbering::Counted).
+    /// The numbers of messages and syncs; empty if they were only [counted](crate::Numbering::Counted).
     pub numbers: Numbers,
 }
 
 /// How a run ended, apart from its history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It came to its end: every node answered again after everything was healed.
+    /// Every node responded after all faults were healed.
     Complete {
         /// From the healing of all faults until every node had answered.
         recovery: Duration,
-        /// Whether the logs of all nodes became equal within the bound; always so where there
-        /// are no logs.
+        /// Whether all logs converged in time. Always true for targets without a log.
         converged: bool,
     },
-    /// No client got an answer, though nothing had been done to the cluster.
+    /// No client got a response, although no fault had been injected.
     NeverServed,
-    /// Everything was healed, or a quorum, and these nodes did not answer within the bound.
+    /// Some nodes did not respond in time after all nodes, or a quorum, were healed.
     Unavailable {
-        /// The nodes that were down or cut off all the while; empty if everything was healed.
+        /// The nodes that were kept down or isolated; empty if all were healed.
         away: Vec<Host>,
-        /// Each with what it last said of itself and of the attempt to ask it.
+        /// The unresponsive nodes, each with its last status and probe result.
         stuck: Vec<(Host, String)>,
     },
     /// The run was cut short at its bound on events.
     OutOfEvents,
     /// A machine panicked, and the run ended there.
     Panicked {
-        /// The node whose machine it was; `None` if it was none's, but the simulator's own code.
+        /// The node that panicked; `None` if the simulator itself did.
         node: Option<Host>,
-        /// The panic's words.
+        /// The panic message.
         said: String,
     },
 }
 
-/// What a run took.
+/// The execution statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Events handled, those that had become void included.
+    /// Events handled, including stale ones.
     pub events: u64,
     /// Inputs that machines handled.
     pub steps: u64,
     /// Messages sent between nodes.
     pub messages: u64,
-    /// Their bytes, if they are counted.
+    /// The total size of those messages, if counted.
     pub bytes: u64,
     /// Messages between nodes that were lost.
     pub dropped: u64,

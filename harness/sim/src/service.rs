@@ -5,33 +5,31 @@ use duress_lifecycle::Done;
 use duress_target_api::client::{self, Disposition, Policy};
 use duress_target_api::{Asker, Ended, Machine, Protocol};
 
-/// The client's side of a target that runs the machine `M`: the twin of what a client host of the
-/// real world does for the same target.
+/// The client side of a target that runs the machine `M`. It mirrors the target's real client host.
 pub trait Service<M: Machine> {
-    /// What a client asks; `sequence` counts the operations of the process. `None` of an operation
-    /// that the service doesn't have. Never called for one that the client does by itself, such as
-    /// an access.
+    /// Builds the request for an operation; `None` if the service does not support it. `sequence` numbers the
+    /// operations of the process. Never called for client-local operations such as an access.
     fn request(&self, process: Process, sequence: u64, op: &Op) -> Option<M::Request>;
 
-    /// What the end of a call means.
+    /// Converts a call's outcome to a completion.
     fn completion(&self, op: &Op, outcome: client::Outcome<M::Response>) -> Done;
 
-    /// How a client goes about its calls.
+    /// The clients' retry policy.
     fn policy(&self) -> Policy;
 
-    /// Whether a client does best to go on asking the node that answered it last.
+    /// Whether a client should keep contacting the node that last replied.
     fn sticky(&self) -> bool;
 
     /// Whether all nodes end up with the same log, so that their digests can be waited for.
     fn has_log(&self) -> bool;
 }
 
-/// The clients of any machine that is a target.
+/// A service for any machine that implements `Protocol`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clients {
-    /// How they go about their calls.
+    /// The retry policy.
     pub policy: Policy,
-    /// Whether one does best to go on asking the node that answered it last.
+    /// Whether a client should keep contacting the node that last replied.
     pub sticky: bool,
     /// Whether all nodes end up with the same log.
     pub has_log: bool,
@@ -47,7 +45,7 @@ impl<P: Protocol> Service<P> for Clients {
         let outcome = match outcome {
             client::Outcome::Ok { answer, node } => match reply(answer) {
                 answer if answer.disposition == Disposition::Ok => client::Outcome::Ok { answer, node },
-                // An answer to another question: nobody knows what happened to this one.
+                // The response does not match the request, so the outcome is indeterminate.
                 wrong => client::Outcome::Unknown { answer: Some(wrong) },
             },
             client::Outcome::Failed { answer } => client::Outcome::Failed { answer: answer.map(reply) },

@@ -1,4 +1,4 @@
-//! The world itself: its loop, and who handles what comes.
+//! The simulator's event loop and dispatch.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -15,35 +15,34 @@ use crate::observer::Watch;
 use crate::state::{Running, State};
 use crate::{Ended, Numbering, Numbers, SimPlan, SimRun};
 
-/// No simulated cluster has more nodes.
+/// The maximum number of simulated nodes.
 const MOST_NODES: usize = 1024;
 
-/// Simulates runs, one after the other, in memory that is used again.
+/// Executes simulated runs one after another, reusing its allocations.
 #[derive(Debug, Default)]
 pub struct World {
     state: State,
 }
 
 impl World {
-    /// A world for runs of any fleet.
+    /// Creates a simulator, which can run any target.
     pub fn new() -> World {
         World::default()
     }
 
-    /// Carries out a run of a fleet. `generator` gives the operations of the main phase and the
-    /// final reads.
+    /// Simulates one run. `generator` provides the operations of the main phase and the final reads.
     ///
     /// # Panics
-    /// On a plan without nodes or client hosts, or with more of them than [`SimPlan`] allows. A
-    /// panic of a machine is caught and ends the run.
+    /// If the plan has no nodes or client hosts, or more than [`SimPlan`] allows. A panic in a machine is caught and
+    /// ends the run.
     pub fn run(&mut self, fleet: &mut dyn Fleet, plan: &SimPlan, generator: &mut dyn Generator) -> SimRun {
         self.carry_out(fleet, plan, generator, None)
     }
 
-    /// As [`run`](World::run), and shows what happens to `watch` as it happens.
+    /// Like [`run`](Self::run), and reports every event to `watch`.
     ///
     /// # Panics
-    /// As [`run`](World::run).
+    /// Like [`run`](Self::run).
     pub fn run_watched(
         &mut self,
         fleet: &mut dyn Fleet,
@@ -54,7 +53,7 @@ impl World {
         self.carry_out(fleet, plan, generator, Some(watch))
     }
 
-    /// Takes a history's memory back, for the runs to come.
+    /// Reuses a finished run's history buffer for later runs.
     pub fn recycle(&mut self, run: SimRun) {
         if run.events.capacity() > self.state.history.capacity() {
             self.state.history = run.events;
@@ -70,12 +69,15 @@ impl World {
         watch: Option<&mut dyn Watch>,
     ) -> SimRun {
         assert!((1..=MOST_NODES).contains(&plan.course.nodes.len()), "a simulated cluster has 1 to {MOST_NODES} nodes");
-        assert!((1..=plan.course.nodes.len()).contains(&plan.course.asked), "clients ask some of the nodes");
+        assert!(
+            (1..=plan.course.nodes.len()).contains(&plan.course.asked),
+            "at least one node, and at most all, must serve clients"
+        );
         assert!((1..=256).contains(&plan.course.clients.len()), "a simulated cluster has 1 to 256 client hosts");
         assert!(plan.course.concurrency <= 4096, "at most 4096 simulated processes work at a time");
         self.state.reset(plan);
         fleet.reset(plan.course.nodes.len());
-        // To the lifetime of the rest.
+        // Shorten the trait object's lifetime to match the other borrows.
         let watch = watch.map(|watch| watch as &mut dyn Watch);
         let mut running = Running {
             s: &mut self.state,
@@ -133,7 +135,7 @@ impl Running<'_> {
         }
     }
 
-    /// Something panicked. A node whose machine it was has ended, and nobody asked it to.
+    /// Ends the run after a panic. A machine's panic is recorded as an unexpected exit of its node.
     fn panicked(&mut self, said: &str) -> Ended {
         let node = self.s.stepping.take();
         if let Some(node) = node {

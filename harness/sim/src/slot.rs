@@ -1,4 +1,4 @@
-//! Seats: the processes that carry out operations, and what each is doing.
+//! Client slots and their pending operations.
 
 use duress_core::history::Op;
 use duress_lifecycle::Session;
@@ -7,29 +7,29 @@ use smol_str::SmolStr;
 
 use crate::erased::Held;
 
-/// What a seat is for.
+/// The purpose of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It takes operations from the generator.
+    /// Performs the generator's operations.
     Slot,
-    /// It asks a node whether it serves; and whether that has been answered.
+    /// Probes whether a node serves.
     Probe { answered: bool },
-    /// It asks one of the final questions.
+    /// Performs a final read.
     Final,
 }
 
-/// A process in progress: who it is, where it runs, whom it asks.
+/// A client process with its session and pending operation.
 #[derive(Debug)]
 pub(crate) struct Seat {
     pub(crate) purpose: Purpose,
     pub(crate) session: Session,
-    /// Operations of this seat so far.
+    /// The number of operations invoked so far.
     pub(crate) operations: u64,
-    /// Counts what the client host waits for; what belongs to an earlier one is void.
+    /// The current attempt. Inputs for earlier attempts are ignored.
     pub(crate) attempt: u32,
     pub(crate) doing: Option<Doing>,
-    /// When the attempt's time is up by the host's clock, when that is, and for when that has been
-    /// put down.
+    /// The attempt's deadline on the host's clock. `timeout_at` is the same in true time, and `alarm_at` is the time of
+    /// the scheduled timeout event.
     pub(crate) deadline: u64,
     pub(crate) timeout_at: u64,
     pub(crate) alarm_at: Option<u64>,
@@ -44,11 +44,10 @@ pub(crate) struct Doing {
     /// When the client host began, by its own clock.
     pub(crate) begun: u64,
     pub(crate) call: Option<Call>,
-    /// What is asked; every attempt sends a copy.
+    /// The request; every attempt sends a copy.
     pub(crate) request: Option<Held>,
-    /// The node that the attempt in progress went to, and in which life of it, if a connection
-    /// was made.
+    /// The node and incarnation that the current attempt is connected to, if any.
     pub(crate) asked: Option<(usize, u32)>,
-    /// It waits for an answer.
+    /// Whether a response is awaited.
     pub(crate) waiting: bool,
 }

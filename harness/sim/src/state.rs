@@ -1,5 +1,5 @@
-//! Everything that changes during a run, and what every part of the world does with it. It must
-//! not know the parts.
+//! The mutable state of a run and the helpers shared by all parts of the simulator. This module must not depend on
+//! those parts.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ use crate::plan::{Chance, Compiled};
 use crate::slot::Seat;
 use crate::{Coverage, Ended, SimPlan, Stats};
 
-/// What a decision is about: the first word of its key.
+/// Decision topics, used as the first word of a decision's key.
 pub(crate) mod about {
     pub(crate) const LATENCY: u64 = 1;
     pub(crate) const LOSS: u64 = 2;
@@ -63,14 +63,14 @@ pub(crate) struct State {
     pub(crate) hosts: Vec<ClientHost>,
     pub(crate) seats: Vec<Seat>,
     pub(crate) links: Links,
-    /// Per client host and node: connections that wait to be used again.
+    /// The idle connections for each pair of client host and node.
     pub(crate) idle: Vec<Idle>,
-    /// What locks protect.
+    /// The resource that locks protect.
     pub(crate) resource: Resource,
     pub(crate) effects: Vec<Effect>,
-    /// Decides about faults.
+    /// The fault scheduler.
     pub(crate) conductor: Conductor,
-    /// What had been harmed on the links of each fault before, by the faults' numbers.
+    /// By fault number: the count of affected packets on its links before injection.
     pub(crate) harmed_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
     pub(crate) digest: Digest,
@@ -81,12 +81,12 @@ pub(crate) struct State {
     pub(crate) slots_left: usize,
     pub(crate) converged: bool,
     pub(crate) next_request: u32,
-    /// How often a node was to be shut off.
+    /// The number of fencing requests.
     pub(crate) fences: u64,
-    /// The same when all of them served again.
+    /// The value of `fences` when all nodes served again.
     pub(crate) fences_healed: u64,
     pub(crate) ended: Option<Ended>,
-    /// The node whose machine is at work.
+    /// The node whose machine is being stepped.
     pub(crate) stepping: Option<u16>,
     pub(crate) sync: Compiled,
     pub(crate) startup: Compiled,
@@ -127,7 +127,7 @@ impl Default for State {
 }
 
 impl State {
-    /// A new run's, in old memory.
+    /// Resets for a new run, keeping allocations.
     pub(crate) fn reset(&mut self, plan: &SimPlan) {
         let seed = plan.course.seed.derive("sim");
         self.now = 0;
@@ -188,7 +188,7 @@ impl State {
     }
 }
 
-/// One run under way.
+/// A run in progress.
 pub(crate) struct Running<'a> {
     pub(crate) s: &'a mut State,
     pub(crate) fleet: &'a mut dyn Fleet,
@@ -200,7 +200,7 @@ pub(crate) struct Running<'a> {
     pub(crate) watch: Option<&'a mut dyn Watch>,
 }
 
-/// What every part of the world does.
+/// Helpers shared by all parts of the simulator.
 impl Running<'_> {
     pub(crate) fn at(&mut self, time: u64, event: Event) {
         self.s.calendar.push(time, event);
@@ -218,20 +218,20 @@ impl Running<'_> {
         self.s.seed.decide(&[about, what, number])
     }
 
-    /// Notes for the trace's hash that something happened to somebody now.
+    /// Folds an event's time, kind and subject into the trace hash.
     pub(crate) fn trace(&mut self, kind: u64, whom: u64) {
         self.s.digest.word(self.s.now);
         self.s.digest.word(kind << 32 | whom);
     }
 
-    /// Shows something to whoever watches.
+    /// Reports an event to the observer, if there is one.
     pub(crate) fn show(&mut self, what: impl for<'f> FnOnce(&'f dyn Fleet) -> Happening<'f>) {
         if let Some(watch) = &mut self.watch {
             watch.on(Time(self.s.now), what(self.fleet));
         }
     }
 
-    /// What a node says of itself at this moment, if it is up.
+    /// A node's current status, if it is up.
     pub(crate) fn status(&self, node: usize) -> Option<Status> {
         let state = &self.s.nodes[node];
         if !state.up() {

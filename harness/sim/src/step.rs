@@ -1,4 +1,4 @@
-//! What reaches nodes, and what their machines want done.
+//! Delivers inputs to nodes and executes the effects of their machines.
 
 use duress_core::history::{EventKind, Fact, NodeReport};
 use duress_fault::DiskHarm;
@@ -14,7 +14,7 @@ use crate::plan::nanos;
 use crate::state::{Running, about, kind};
 
 impl Running<'_> {
-    /// Something reaches a node's host.
+    /// Delivers an input to a node, or queues it if the node is paused or throttled.
     pub(crate) fn node_arrives(&mut self, node: u16, input: NodeInput) {
         let now = self.s.now;
         let state = &mut self.s.nodes[usize::from(node)];
@@ -51,7 +51,7 @@ impl Running<'_> {
         }
     }
 
-    /// The node handles all that waits.
+    /// Processes a node's inbox.
     pub(crate) fn node_wakes(&mut self, node: u16, life: u32) {
         loop {
             let state = &mut self.s.nodes[usize::from(node)];
@@ -70,7 +70,7 @@ impl Running<'_> {
         }
     }
 
-    /// A standstill ends.
+    /// Resumes a paused node.
     pub(crate) fn resume(&mut self, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
         if std::mem::take(&mut state.stopped) && !state.waking && !state.inbox.is_empty() {
@@ -150,7 +150,7 @@ impl Running<'_> {
         let Some(at) = state.timers.iter().position(|timer| timer.setting == setting) else { return };
         let Timer { number, deadline, .. } = state.timers[at];
         if state.clock.monotonic(now) < deadline {
-            // The clock is slower than when that was reckoned.
+            // The clock has slowed since the timer was scheduled.
             let (when, life) = (state.clock.when(deadline, now), state.life);
             return self.at(when, Event::Node { node, input: NodeInput::Timer { life, setting } });
         }
@@ -160,7 +160,7 @@ impl Running<'_> {
         self.step(node, Input::Timer(number));
     }
 
-    /// The node's clocks have changed, and its timers go by them.
+    /// Reschedules a node's timers after its clocks changed.
     pub(crate) fn wait_anew(&mut self, node: u16) {
         let now = self.s.now;
         let state = &mut self.s.nodes[usize::from(node)];
@@ -182,7 +182,7 @@ impl Running<'_> {
         self.after(takes, Event::Node { node, input: NodeInput::Synced { life, through } });
     }
 
-    /// A node handles an input, and what it wants is done.
+    /// Steps a node with an input and executes the effects.
     fn step(&mut self, node: u16, input: Input) {
         let state = &self.s.nodes[usize::from(node)];
         if !state.up() {
@@ -196,7 +196,7 @@ impl Running<'_> {
         self.perform_all(node, effects);
     }
 
-    /// A node's first step: it gets what its disk has kept.
+    /// Performs a node's first step, with the records recovered from its disk.
     pub(crate) fn starts(&mut self, node: u16) {
         let state = &self.s.nodes[usize::from(node)];
         self.s.stats.steps += 1;
@@ -285,7 +285,7 @@ impl Running<'_> {
                 let life = self.s.nodes[place].life;
                 self.s.fences += 1;
                 let decision = self.decide(about::FENCE, u64::from(node), self.s.fences);
-                // Mostly at once; now and then the controller takes its time.
+                // Fencing is usually fast, but occasionally slow.
                 let slowest = if decision.chance(0.125) { SLOW_CONTROL } else { 4 * CONTROL };
                 let takes = self.decide(about::FENCE, u64::from(node) | 1 << 16, self.s.fences).below(slowest);
                 self.after(CONTROL + takes, Event::Fence { asker: node, life, victim: victim.0 });
@@ -293,8 +293,7 @@ impl Running<'_> {
         }
     }
 
-    /// Whether a node's disk takes another write. A node whose disk doesn't stops, as the real one
-    /// does after a failed write.
+    /// Whether a node's disk accepts a write. If not, the node halts, as the real one does after a failed write.
     fn may_write(&mut self, node: u16) -> bool {
         let state = &self.s.nodes[usize::from(node)];
         if state.up() && state.disk.refuses() {
@@ -306,7 +305,7 @@ impl Running<'_> {
         self.s.nodes[usize::from(node)].up()
     }
 
-    /// Keeps and records what a node says of itself.
+    /// Stores and records a node's status.
     pub(crate) fn heard(&mut self, node: u16, status: Status) {
         let state = &mut self.s.nodes[usize::from(node)];
         if !state.up() {

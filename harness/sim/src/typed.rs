@@ -1,4 +1,5 @@
-//! The fleet of any machine: all of the simulator that is compiled for each of them.
+//! The generic implementation of the type-erased nodes: the only part of the simulator that is compiled for each
+//! machine.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -13,8 +14,7 @@ use serde::Serialize;
 use crate::erased::{Effect, Fleet, Held, Input, Logs, Store};
 use crate::{Digest, Done, Service};
 
-/// Machines of one kind with one configuration, and what their clients know of their service. Its
-/// memory is used again from run to run.
+/// The machines of one type and configuration, with their client service. Allocations are reused between runs.
 #[derive(Debug)]
 pub struct Typed<M: Machine, S> {
     config: M::Config,
@@ -40,7 +40,7 @@ impl<M: Machine, S: Service<M>> Typed<M, S>
 where
     M::Response: Answer,
 {
-    /// A fleet for runs with this configuration of every node.
+    /// Creates a cluster whose nodes all have this configuration.
     pub fn new(config: M::Config, service: S) -> Typed<M, S>
     where
         M: Clone,
@@ -63,19 +63,19 @@ where
         }
     }
 
-    /// Another configuration and service for the runs to come.
+    /// Replaces the configuration and service for later runs.
     pub fn configure(&mut self, config: M::Config, service: S) {
         self.config = config;
         self.service = service;
     }
 
-    /// How many messages, requests and answers are kept: those that were under way when the last run
-    /// ended, or at this moment. Records on disks don't count.
+    /// The number of messages, requests and responses in flight now, or when the last run ended. Log records are not
+    /// counted.
     pub fn under_way(&self) -> usize {
         self.messages.len() + self.requests.len() + self.responses.len()
     }
 
-    /// Hands the effects of a step on.
+    /// Converts the effects of a step to their type-erased form.
     fn hand_on(&mut self, node: NodeId, into: &mut Vec<Effect>) {
         let Node { machine, timers, tampering } = &mut self.nodes[usize::from(node.0)];
         let records = &mut self.records;
@@ -163,9 +163,9 @@ impl<M: Machine, S> Store for Typed<M, S> {
     }
 }
 
-/// Bytes in postcard, which is what real nodes speak.
+/// The size in postcard, the wire format of real nodes.
 fn encoded_size(what: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(what).expect("what machines say is plain data")
+    postcard::experimental::serialized_size(what).expect("messages are serializable")
 }
 
 impl<M: Machine, S> Logs for Typed<M, S> {
@@ -197,7 +197,7 @@ where
         self.requests.clear();
         self.responses.clear();
         self.records.clear();
-        // After a panic there may be some left.
+        // A panic may have left effects behind.
         self.effects.drain();
     }
 
@@ -309,7 +309,7 @@ where
     }
 }
 
-/// What is held: the two lowest bits of a [`Held`]; the rest is the place.
+/// The type of a stored value: the two lowest bits of its handle. The other bits are the index.
 #[derive(Clone, Copy)]
 enum Kind {
     Message,
@@ -333,7 +333,7 @@ impl Held {
     }
 }
 
-/// Things of one type, whose places are used again: the one that was freed last first.
+/// A slab allocator that reuses the most recently freed index first.
 #[derive(Debug)]
 struct Slab<T> {
     places: Vec<Option<T>>,
@@ -359,11 +359,11 @@ impl<T> Slab<T> {
     #[inline]
     fn put(&mut self, thing: T) -> u32 {
         let Some(place) = self.free.pop() else {
-            assert!(self.places.len() < 1 << 30, "a simulated run has got out of hand");
+            assert!(self.places.len() < 1 << 30, "too many stored values");
             self.places.push(Some(thing));
             return self.places.len() as u32 - 1;
         };
-        // There was nothing, and so nothing to drop: this spares every message the look.
+        // The entry was empty. Forgetting it avoids a drop check for every message.
         std::mem::forget(self.places[place as usize].replace(thing));
         place
     }
@@ -393,8 +393,8 @@ impl<T: Clone> Slab<T> {
     }
 }
 
-/// What is wrong if it isn't so.
-const HELD: &str = "what is held is kept until it is freed";
+/// The panic message for a dangling handle.
+const HELD: &str = "a handle is valid until it is freed";
 
 #[cfg(test)]
 mod tests {

@@ -6,7 +6,7 @@ use crate::effect::{Checksum, ClockChange, Clocks, DiskHarm, HostHarm, LinkHarm,
 use crate::{Effect, Kind, Shape};
 
 impl Kind {
-    /// What faults of this kind do if nothing else is said; plans draw from these.
+    /// The default effects of this kind, from which plans draw.
     pub fn typical(self) -> Vec<Effect> {
         let ms = Duration::from_millis;
         let nanos = |ms: i64| ms * 1_000_000;

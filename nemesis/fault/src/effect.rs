@@ -1,4 +1,4 @@
-//! What is done to links and hosts: the harms, with their measures.
+//! The effects of faults on links and hosts, with their parameters.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,30 +7,30 @@ use duress_core::seed::Shape;
 
 use crate::Kind;
 
-/// A share of all frames, in parts per million.
+/// A fraction, stored in parts per million.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share(u32);
 
 impl Share {
-    /// All of them.
+    /// 100%.
     pub const ALL: Share = Share(1_000_000);
 
-    /// So many parts per million, at most all of them.
+    /// Creates a share from parts per million, capped at 100%.
     pub const fn ppm(ppm: u32) -> Share {
         Share(if ppm > 1_000_000 { 1_000_000 } else { ppm })
     }
 
-    /// So many percent.
+    /// Creates a share from a percentage.
     pub const fn percent(percent: u32) -> Share {
         Share::ppm(percent.saturating_mul(10_000))
     }
 
-    /// In parts per million.
+    /// The share in parts per million.
     pub const fn parts(self) -> u32 {
         self.0
     }
 
-    /// From 0 to 1.
+    /// The share as a number from 0 to 1.
     pub fn of_one(self) -> f64 {
         f64::from(self.0) / 1e6
     }
@@ -43,69 +43,68 @@ impl fmt::Display for Share {
     }
 }
 
-/// What becomes of the checksum of a corrupted frame.
+/// The checksum of a corrupted frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Checksum {
-    /// It is left as it was, so that the receiving kernel finds the damage and drops the packet.
+    /// Left unchanged, so that the receiving kernel detects the corruption and drops the packet.
     #[default]
     Wrong,
-    /// It is made right again, so that the receiving program sees the damage.
+    /// Recomputed, so that the corruption reaches the receiving program.
     Right,
 }
 
-/// What links do to what is sent on them.
+/// A fault on links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LinkHarm {
-    /// Nothing passes.
+    /// All frames are dropped.
     Cut,
-    /// Everything arrives, but late.
+    /// All frames are delayed.
     Delay {
-        /// By how much.
+        /// The base delay.
         by: Duration,
-        /// How much that varies.
+        /// The variation of the delay.
         jitter: Duration,
-        /// In which way.
+        /// The distribution of the delay.
         shape: Shape,
     },
     /// A share of the frames is lost.
     Loss(Share),
     /// A share of the frames is held back by `by`, so that later ones overtake them.
     Reorder {
-        /// Which share.
+        /// The share of affected frames.
         share: Share,
-        /// For how long.
+        /// The extra delay.
         by: Duration,
     },
     /// A share of the frames arrives twice.
     Duplicate(Share),
     /// In a share of the frames a bit of the payload is flipped.
     Corrupt {
-        /// Which share.
+        /// The share of affected frames.
         share: Share,
-        /// Whether the receiving kernel can tell.
+        /// Whether the receiving kernel can detect the corruption.
         checksum: Checksum,
     },
-    /// No more than so many bits a second pass; what is too much waits in a queue, and is lost when
-    /// that is full.
+    /// The link is rate-limited. Excess frames are queued, and dropped when the queue is full.
     Bandwidth {
         /// Bits per second.
         rate: u64,
     },
-    /// Packets larger than this vanish, and small ones pass: a path whose MTU nobody is told.
+    /// Large packets are silently dropped, as in a path MTU black hole.
     BlackHole {
         /// The largest IP packet that passes, in bytes.
         above: u32,
     },
-    /// Every TCP connection on which something is sent is reset at both its ends.
+    /// Every TCP connection that sends data is reset at both ends.
     Reset,
-    /// The link is cut and whole again in turn.
+    /// The link alternates between cut and open.
     Flap {
-        /// How long it is cut, and then how long it is whole.
+        /// The duration of each state.
         every: Duration,
     },
 }
 
-/// Which clocks of a process are meant.
+/// The clocks that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Clocks {
     /// `CLOCK_REALTIME`.
@@ -113,74 +112,71 @@ pub enum Clocks {
     Wall,
     /// `CLOCK_MONOTONIC` and `CLOCK_BOOTTIME`, which never run backwards.
     Monotonic,
-    /// All of them.
+    /// All clocks.
     All,
 }
 
 /// A signed time, in nanoseconds: ahead if positive.
 pub type Nanos = i64;
 
-/// What a skewed clock does.
+/// A kind of clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ClockChange {
-    /// It is set ahead, or back if negative.
+    /// The clock jumps ahead, or back if negative.
     Jump(Nanos),
-    /// It runs fast by so many parts per million, or slow if negative.
+    /// The clock drifts by this many parts per million; negative is slow.
     Rate(i32),
-    /// It flips between the true time and one that is ahead.
+    /// The clock alternates between true time and an offset.
     Strobe {
-        /// By how much it is ahead.
+        /// The offset.
         by: Nanos,
-        /// How long it shows each.
+        /// The duration of each state.
         every: Duration,
     },
-    /// It stands still.
+    /// The clock stops.
     Freeze,
 }
 
-/// What is done to hosts.
+/// A fault on hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HostHarm {
     /// Nodes are killed without warning (SIGKILL) and started again at the fault's end.
     Kill,
-    /// Nodes are asked to end, in the way that their operators use (SIGTERM, unless the target says otherwise);
-    /// one that doesn't is killed after a while. They are started again at the fault's end.
+    /// Nodes are stopped gracefully (SIGTERM, unless the target says otherwise), killed after a timeout and restarted
+    /// at the fault's end.
     Shutdown,
-    /// Hosts stand still (SIGSTOP) until the fault's end; they don't notice it themselves.
+    /// Processes are paused (SIGSTOP), without being notified, until the fault's end.
     Stop,
-    /// Hosts stand still until the fault's end, and their clocks with them: then they go on from where they stood, and
-    /// are behind all others.
+    /// Hosts and their clocks stop until the fault's end. The clocks then resume where they stopped, behind those of
+    /// other hosts.
     Suspend,
-    /// Nodes get only this share of the processor's time: of every [`SLICE`], so much.
+    /// Nodes run for only this share of every [`SLICE`].
     Slow(Share),
-    /// Nodes are killed and started again and again, each time this long after they were started:
-    /// with a short time, while they start up.
+    /// Nodes are repeatedly killed and restarted. A short interval kills them during startup.
     CrashLoop {
-        /// How long each life lasts.
+        /// The lifetime of each incarnation.
         every: Duration,
     },
-    /// Nodes may use this many bytes of memory more than they do; one that wants more dies of it
-    /// and is started again at the fault's end.
+    /// The memory of nodes is limited. A node that exceeds the limit dies and is restarted at the fault's end.
     Memory {
-        /// How many more.
+        /// The bytes allowed beyond current usage.
         headroom: u64,
     },
-    /// Nodes may open this many files or sockets more than they have open.
+    /// The number of open files and sockets of nodes is limited.
     Descriptors {
-        /// How many more.
+        /// The descriptors allowed beyond current usage.
         spare: u32,
     },
     /// Nodes are killed, and come back at the fault's end under another address.
     NewAddress,
-    /// Clocks of hosts tell another time.
+    /// The clocks of hosts are skewed.
     Clock {
-        /// Which of them.
+        /// The affected clocks.
         clocks: Clocks,
-        /// What they do.
+        /// The skew.
         change: ClockChange,
     },
-    /// The power of nodes fails: they lose their memory, and their disks lose what was not synced.
-    /// They start again at the fault's end.
+    /// Nodes lose power, and with it their memory and unsynced writes. They restart at the fault's end.
     PowerLoss {
         /// Whether the last unsynced write may survive in part, instead of not at all.
         torn: bool,
@@ -191,13 +187,13 @@ pub enum HostHarm {
     },
     /// The disks of nodes misbehave.
     Disk(DiskHarm),
-    /// This share of what nodes send each other is forged: held back, replaced by what they said before, or changed.
+    /// This share of a node's messages is forged: withheld, replaced by an earlier message or mutated.
     Lie(Share),
-    /// A message that would bring a node closer to a decision waits until nothing else has come for so long.
+    /// A message that would bring a node closer to a decision waits until no other has arrived for this long.
     Stall(Duration),
 }
 
-/// What these harms together do to a node's messages: the share that is forged, and how long decisive ones wait.
+/// Combines message faults into the forged share and the stall time.
 pub fn tampered(harms: &[HostHarm]) -> (Share, Duration) {
     let none = (Share::ppm(0), Duration::ZERO);
     harms.iter().fold(none, |(lies, stalls), harm| match harm {
@@ -217,20 +213,20 @@ pub enum DiskModel {
     Posix,
 }
 
-/// What a disk does.
+/// A fault on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DiskHarm {
     /// Reads, writes and syncs take this much longer.
     Slow(Duration),
-    /// There is no room: writes that need more fail with `ENOSPC`.
+    /// Writes that need more space fail with `ENOSPC`.
     Full,
-    /// Nothing can be changed: `EROFS`.
+    /// All modifications fail with `EROFS`.
     ReadOnly,
-    /// Syncs fail with `EIO`, and what they should have made durable is not.
+    /// Syncs fail with `EIO` and make nothing durable.
     SyncFails,
     /// Syncs succeed at once, and make nothing durable.
     SyncLies,
-    /// One bit of what is durable is flipped, in a file chosen by the seed.
+    /// One bit of durable data is flipped, in a file chosen by the seed.
     BitFlip,
     /// Reads fail with `EIO`.
     ReadError,
@@ -239,17 +235,17 @@ pub enum DiskHarm {
 /// The period in which a [slow](HostHarm::Slow) host gets its share of the processor.
 pub const SLICE: Duration = Duration::from_millis(100);
 
-/// What is done to the hosts or links of a resolved fault.
+/// The effect of a resolved fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// To its links.
+    /// An effect on links.
     Links(LinkHarm),
-    /// To its hosts.
+    /// An effect on hosts.
     Hosts(HostHarm),
 }
 
 impl Effect {
-    /// The kind of a fault that does this.
+    /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
             Effect::Links(harm) => harm.kind(),
@@ -259,7 +255,7 @@ impl Effect {
 }
 
 impl LinkHarm {
-    /// The kind of a fault that does this.
+    /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
             LinkHarm::Cut => Kind::Partition,
@@ -287,7 +283,7 @@ impl HostHarm {
         if let HostHarm::PowerLoss { model, .. } = self { Some(*model) } else { None }
     }
 
-    /// The kind of a fault that does this.
+    /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
             HostHarm::Kill => Kind::Crash,
@@ -316,22 +312,22 @@ impl HostHarm {
         }
     }
 
-    /// Whether only nodes can be hit, not client hosts: what happens to their disks and lives.
+    /// Whether the fault applies only to nodes, not to client hosts.
     pub fn nodes_only(&self) -> bool {
         !matches!(self, HostHarm::Stop | HostHarm::Suspend | HostHarm::Clock { .. })
     }
 
-    /// Whether it is done to disks, and so needs a file system that does it.
+    /// Whether the fault needs a fault-injecting file system.
     pub fn needs_disk(&self) -> bool {
         matches!(self, HostHarm::PowerLoss { .. } | HostHarm::Disk(_))
     }
 
-    /// Whether it is done to messages by whoever runs the machine of a node: programs of others can't be hit.
+    /// Whether the fault tampers with messages. That requires a state-machine node, so external programs are excluded.
     pub fn tampers(&self) -> bool {
         matches!(self, HostHarm::Lie(_) | HostHarm::Stall(_))
     }
 
-    /// Whether a node that is hit is down until the fault's end.
+    /// Whether an affected node is down until the fault's end.
     pub fn takes_down(&self) -> bool {
         matches!(self, HostHarm::Kill | HostHarm::Shutdown | HostHarm::NewAddress | HostHarm::PowerLoss { .. })
     }
@@ -344,8 +340,7 @@ fn signed(nanos: Nanos) -> String {
 }
 
 impl fmt::Display for LinkHarm {
-    /// What it does, as it follows a kind: "delay of 100ms". A cut needs no more words than its
-    /// kind.
+    /// Formats the kind with its parameters, such as "delay of 100ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind();
         match self {
@@ -374,7 +369,7 @@ impl fmt::Display for LinkHarm {
 }
 
 impl fmt::Display for HostHarm {
-    /// What it does: "slow to 10%".
+    /// Formats the kind with its parameters, such as "slow to 10%".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind();
         match self {
@@ -388,7 +383,7 @@ impl fmt::Display for HostHarm {
             HostHarm::Clock { clocks, change } => {
                 match change {
                     ClockChange::Jump(by) => write!(f, "{kind} of {}", signed(*by))?,
-                    // From a hundredth on, as people say it: twice as fast.
+                    // From 1% upwards, a factor such as `2x` is easier to read.
                     ClockChange::Rate(ppm) if ppm.unsigned_abs() >= 10_000 => {
                         write!(f, "{kind} of {}x", f64::from(1_000_000 + ppm) / 1e6)?;
                     }

@@ -4,25 +4,24 @@ use std::fmt;
 
 use crate::{Effect, Grudge, HostHarm, Kind, LinkHarm, Selector, Sides};
 
-/// One thing to be done to a cluster. Each is undone at its end: links are opened again, crashed
-/// nodes are started again, paused hosts are resumed, clocks tell the true time.
+/// A fault to inject into a cluster. Healing reverses it: links reopen, crashed nodes restart, paused hosts resume and
+/// clocks return to true time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Fault {
-    /// Links between hosts are harmed.
+    /// A fault on links between hosts.
     Links {
-        /// Which links.
+        /// Selects the links.
         grudge: Grudge,
-        /// Whether client hosts are put on sides, too. Only grudges [with sides](Grudge::has_sides)
-        /// heed it.
+        /// Whether client hosts are partitioned too. Applies only to grudges [with sides](Grudge::has_sides).
         clients: Sides,
-        /// What is done to them.
+        /// The effect on the links.
         harm: LinkHarm,
     },
-    /// Hosts are harmed.
+    /// A fault on hosts.
     Hosts {
-        /// Which hosts.
+        /// Selects the hosts.
         who: Selector,
-        /// What is done to them.
+        /// The effect on the hosts.
         harm: HostHarm,
     },
 }
@@ -33,17 +32,17 @@ impl Fault {
         Fault::Hosts { who, harm: HostHarm::Kill }
     }
 
-    /// Hosts stand still until the fault's end.
+    /// Hosts are paused until the fault's end.
     pub fn pause(who: Selector) -> Fault {
         Fault::Hosts { who, harm: HostHarm::Stop }
     }
 
-    /// Links do harm; client hosts keep theirs, unless the grudge names them.
+    /// A link fault that spares client hosts unless the grudge names them.
     pub fn links(grudge: Grudge, harm: LinkHarm) -> Fault {
         Fault::Links { grudge, clients: Sides::Stay, harm }
     }
 
-    /// The same harm, done to any one node or to all its links.
+    /// The same effect on one arbitrary node, or on all links of one.
     pub fn at_anybody(&self) -> Fault {
         match *self {
             Fault::Links { clients, harm, .. } => Fault::Links { grudge: Grudge::IsolateOne, clients, harm },
@@ -51,7 +50,7 @@ impl Fault {
         }
     }
 
-    /// What kind of fault it is.
+    /// The fault's kind.
     pub fn kind(&self) -> Kind {
         match self {
             Fault::Links { harm, .. } => harm.kind(),
@@ -59,7 +58,7 @@ impl Fault {
         }
     }
 
-    /// The grudge of a fault of links.
+    /// The grudge of a link fault.
     pub fn grudge(&self) -> Option<&Grudge> {
         match self {
             Fault::Links { grudge, .. } => Some(grudge),
@@ -67,7 +66,7 @@ impl Fault {
         }
     }
 
-    /// The selector of a fault of hosts.
+    /// The selector of a host fault.
     pub fn selector(&self) -> Option<&Selector> {
         match self {
             Fault::Hosts { who, .. } => Some(who),
@@ -75,7 +74,7 @@ impl Fault {
         }
     }
 
-    /// What is done, whomever it hits.
+    /// The fault's effect, without its targets.
     pub fn effect(&self) -> Effect {
         match self {
             Fault::Links { harm, .. } => Effect::Links(*harm),
@@ -85,7 +84,7 @@ impl Fault {
 }
 
 impl fmt::Display for Fault {
-    /// What is wanted, in words, before it is known whom it will hit: "crash: primary".
+    /// Describes the unresolved fault, as in "crash: primary".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Fault::Links { grudge, clients: Sides::Stay, harm } => write!(f, "{harm}: {grudge}"),

@@ -1,40 +1,38 @@
-//! Grudges: who doesn't talk to whom. The names are Jepsen's where Jepsen has one.
+//! Grudges, which select the links of a partition. The names follow Jepsen where possible.
 
 use std::fmt;
 
 use crate::{Host, Selector};
 
-/// Which links a partition cuts. Unless a line says otherwise, only links between nodes, and in
-/// both directions.
+/// The links that a partition cuts. Unless a variant says otherwise, only links between nodes are cut, in both
+/// directions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Grudge {
-    /// One node loses all others.
+    /// One node is isolated from all others.
     IsolateOne,
     /// The nodes are split into two halves (of an odd number, one has one node more).
     Halves,
     /// A minority of one or more nodes is split from the rest.
     MajorityMinority,
-    /// As few nodes as are a majority are split from all others.
+    /// The smallest possible majority is split from the rest.
     BareMajority,
     /// Two halves that don't see each other, and one node between them that sees both.
     Bridge,
     /// Every node sees a majority, and no two nodes see the same one: each sees only its nearest
     /// neighbours on a ring (of three nodes: one link is cut).
     MajoritiesRing,
-    /// The node that leads loses all others.
+    /// The leader is isolated from all others.
     PrimaryAlone,
-    /// The node that leads, and as many others as still make a minority, lose the rest: it has
-    /// company, but not enough.
+    /// The largest possible minority, including the leader, is split from the rest.
     PrimaryMinority,
     /// Each direction of each link is cut or not, by chance; at least one link is cut in just one
     /// direction.
     RandomAsymmetric,
     /// One link between two nodes.
     SingleLink,
-    /// One direction of one link between two nodes: one of them still hears the other, and isn't
-    /// heard.
+    /// One direction of one link between two nodes.
     HalfOpen,
-    /// One client host loses one node.
+    /// The link between one client host and one node.
     ClientFromNode,
     /// Exactly these links, between nodes or client hosts.
     Links {
@@ -43,20 +41,20 @@ pub enum Grudge {
         /// Cut just that direction.
         one_way: bool,
     },
-    /// All links between these groups of hosts, whoever they are at the moment of injection.
+    /// All links between these groups of hosts, resolved at injection time.
     Between {
         /// As (from, to).
         groups: Vec<(Selector, Selector)>,
         /// Cut just that direction.
         one_way: bool,
     },
-    /// What another grudge cuts, but in one direction only: the first side (whoever is isolated, in the
-    /// minority or leads) isn't heard by the other any more, and still hears it.
+    /// Another grudge in one direction only: the first side (the isolated node, the minority or the leader) can receive
+    /// from the other side but not send to it.
     OneWay(Box<Grudge>),
 }
 
 impl Grudge {
-    /// Every grudge that needs no hosts' names, with one line about it.
+    /// Every grudge without parameters, with a one-line description.
     pub const ALL: &'static [(Grudge, &'static str)] = &[
         (Grudge::IsolateOne, "one node loses all others"),
         (Grudge::Halves, "two halves that don't see each other"),
@@ -72,7 +70,7 @@ impl Grudge {
         (Grudge::ClientFromNode, "one client host loses one node"),
     ];
 
-    /// Its short name: `isolate-one`, `halves`, ….
+    /// The short name: `isolate-one`, `halves`, ….
     pub fn name(&self) -> &'static str {
         match self {
             Grudge::IsolateOne => "isolate-one",
@@ -92,21 +90,21 @@ impl Grudge {
         }
     }
 
-    /// Whether it can be had in [one direction only](Grudge::OneWay).
+    /// Whether the grudge has a [one-way](Grudge::OneWay) form.
     pub fn has_directions(&self) -> bool {
         self.has_sides() || matches!(self, Grudge::SingleLink | Grudge::ClientFromNode)
     }
 
-    /// The grudge with this name, if it needs no hosts' names.
+    /// Looks up a grudge without parameters by name.
     pub fn named(name: &str) -> Option<Grudge> {
         Grudge::ALL.iter().map(|(grudge, _)| grudge).find(|grudge| grudge.name() == name).cloned()
     }
 
-    /// How many nodes a cluster must have for it.
+    /// The minimum number of nodes required.
     pub fn least_nodes(&self) -> usize {
         match self {
             Grudge::Bridge | Grudge::MajoritiesRing => 3,
-            // Of two nodes none is a minority.
+            // Two nodes have no minority.
             Grudge::MajorityMinority | Grudge::BareMajority | Grudge::PrimaryMinority => 3,
             Grudge::ClientFromNode => 1,
             Grudge::Links { .. } => 0,
@@ -122,7 +120,7 @@ impl Grudge {
         }
     }
 
-    /// Whether it can only be resolved in a target where somebody leads.
+    /// Whether the grudge requires a target with a leader.
     pub fn needs_primary(&self) -> bool {
         match self {
             Grudge::PrimaryAlone | Grudge::PrimaryMinority => true,
@@ -132,12 +130,12 @@ impl Grudge {
         }
     }
 
-    /// Whether a plan uses it only if it is named: another one does about the same.
+    /// Whether default plans omit the grudge because another one is similar.
     pub(crate) fn is_special(&self) -> bool {
         matches!(self, Grudge::BareMajority | Grudge::PrimaryMinority | Grudge::HalfOpen)
     }
 
-    /// Whether, however it is resolved, a majority of `nodes` nodes stays connected, each to each.
+    /// Whether a majority of `nodes` nodes always stays fully connected.
     pub fn leaves_majority(&self, nodes: usize) -> bool {
         let majority = nodes / 2 + 1;
         match self {
@@ -152,7 +150,7 @@ impl Grudge {
         }
     }
 
-    /// Whether it puts every node on a side, so that client hosts can be put on sides, too.
+    /// Whether the grudge divides the nodes into sides, to which client hosts can be assigned.
     pub fn has_sides(&self) -> bool {
         let one = if let Grudge::OneWay(of) = self { of } else { self };
         matches!(
@@ -185,12 +183,12 @@ impl fmt::Display for Grudge {
     }
 }
 
-/// Where client hosts stand in a partition of the nodes.
+/// The treatment of client hosts in a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sides {
-    /// They keep all their links: clients are somewhere else and reach every node.
+    /// Client hosts keep their links to all nodes.
     #[default]
     Stay,
-    /// Each is put on a side and loses the nodes of the other.
+    /// Each client host is assigned a side and cut off from the other side's nodes.
     Split,
 }

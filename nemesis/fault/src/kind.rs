@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What a kind of fault is done to.
+/// The resource that a fault kind affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum On {
     /// Directed links between hosts.
@@ -20,17 +20,17 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind, with one line about it.
+            /// Every kind, with a one-line description.
             pub const ALL: &'static [(Kind, &'static str)] = &[$((Kind::$kind, $line),)*];
 
-            /// Its short name: `partition`, `crash`, ….
+            /// The short name: `partition`, `crash`, ….
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Kind::$kind => $name,)*
                 }
             }
 
-            /// What it is done to.
+            /// The resource that this kind affects.
             pub fn on(self) -> On {
                 match self {
                     $(Kind::$kind => On::$on,)*
@@ -40,7 +40,7 @@ macro_rules! kinds {
     };
 }
 
-// The order is part of what a plan draws from a seed: new kinds go to the end.
+// The order affects the schedules drawn from a seed, so append new kinds at the end.
 kinds! {
     Partition, Links, "partition", "cuts links between hosts; what is sent on them is lost";
     Crash, Hosts, "crash", "kills nodes without warning and starts them again from their disks";

@@ -1,12 +1,11 @@
-//! What can be done to a cluster, as pure data: faults, whom they hit, and when.
+//! Faults, their targets and their schedules, as pure data.
 //!
-//! A [`Fault`] says what is wanted ("isolate the primary"); [`Fault::resolve`] turns it, at the
-//! moment of injection and with a [`View`] of the cluster, into a [`Resolved`] fault that names
-//! hosts and directed links. A [`Schedule`] is a timed list of faults, either written by hand or
-//! drawn from a seed by a [`Plan`]. Every choice is a function of the seed and of the fault's
-//! number, so removing one fault leaves all others as they were.
+//! A [`Fault`] is abstract ("isolate the primary"). At injection time, [`Fault::resolve`] uses a [`View`] of the
+//! cluster to produce a [`Resolved`] fault with concrete hosts and directed links. A [`Schedule`] is a timed list of
+//! faults, either scripted or drawn from a seed by a [`Plan`]. Every choice is a function of the seed and the fault's
+//! number, so removing one fault leaves the others unchanged.
 //!
-//! This crate knows nothing of how a fault is applied, proven or healed.
+//! This crate does not inject, verify or heal faults.
 
 mod defaults;
 mod effect;

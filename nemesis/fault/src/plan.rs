@@ -7,15 +7,13 @@ use duress_core::seed::{Seed, shuffled};
 
 use crate::{Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, Timed};
 
-/// What a drawn schedule is made of.
+/// The parameters of a random schedule.
 ///
-/// Time is divided into slots of `interval`, and one fault begins in each, so that each can be
-/// removed without moving another. Kinds take turns in shuffled rounds, and so do the grudges or
-/// selectors of each kind, so everything asked for is used as evenly as time allows.
+/// Time is divided into slots of `interval`. One fault starts in each slot, so removing a fault moves no other. Kinds
+/// rotate in shuffled rounds, as do the grudges or selectors of each kind, so all are used as evenly as time allows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Plan {
-    /// The kinds of faults to use. One that stands here three times is used three times as often
-    /// as one that stands here once.
+    /// The fault kinds to use. A kind's weight is the number of times that it is listed.
     pub kinds: Vec<Kind>,
     /// Time from one fault to the next, on average. If the run is too short to use every kind
     /// once, the plan is compressed, durations included.
@@ -23,29 +21,27 @@ pub struct Plan {
     /// How long a fault lasts, on average: each lasts 75 % to 125 % of this, and at most 90 % of
     /// the interval; with overlap, 90 % of the last of the intervals that it may reach into.
     pub duration: Duration,
-    /// How many faults may be in force at a time, at least one.
+    /// The maximum number of faults active at once; at least 1.
     pub overlap: u32,
-    /// Whether every fault leaves a majority of the nodes alive and connected to each other, so
-    /// that a target which promises to be available then can be held to it. Only of use without
-    /// overlap: two such faults together may leave none.
+    /// Whether every fault leaves a live, connected majority, so that availability guarantees can be checked. Useful
+    /// only without overlap, because two such faults together may leave no majority.
     pub keep_majority: bool,
-    /// What faults of links are drawn from.
+    /// The grudges for link faults.
     pub grudges: Vec<Grudge>,
-    /// Where client hosts stand in faults of links.
+    /// The treatment of client hosts in link faults.
     pub clients: Sides,
-    /// What crashes are drawn from.
+    /// The selectors for crashes.
     pub crash: Vec<Selector>,
-    /// What pauses are drawn from.
+    /// The selectors for pauses.
     pub pause: Vec<Selector>,
-    /// What all other faults of hosts are drawn from.
+    /// The selectors for all other host faults.
     pub who: Vec<Selector>,
-    /// What faults do, for the kinds whose faults don't do what is [typical](Kind::typical): they
-    /// take turns, too.
+    /// Effects that replace a kind's [defaults](Kind::typical). They rotate too.
     pub measures: BTreeMap<Kind, Vec<Effect>>,
 }
 
 impl Default for Plan {
-    /// Partitions, crashes and pauses of 2.5 s every 5 s, of every sort that a cluster must stand.
+    /// Partitions, crashes and pauses of 2.5 s every 5 s, in all forms that a cluster must tolerate.
     fn default() -> Plan {
         Plan {
             kinds: vec![Kind::Partition, Kind::Crash, Kind::Pause],
@@ -67,19 +63,19 @@ impl Default for Plan {
     }
 }
 
-/// What a decision is about; the first word of its key.
+/// Decision topics, used as the first word of a decision's key.
 const KINDS: u64 = 1;
 const CHOICES: u64 = 2;
 const LASTS: u64 = 3;
 const STARTS: u64 = 4;
 const MEASURES: u64 = 5;
 
-/// No schedule has more faults than this.
+/// The maximum number of faults in a schedule.
 const MAX_FAULTS: u64 = 100_000;
 
 impl Plan {
-    /// Leaves out what can't be done to a cluster of `nodes` nodes, where somebody leads or not,
-    /// and what would not [keep a majority](Plan::keep_majority) if that is wanted.
+    /// Removes the choices that need more than `nodes` nodes or a leader that the target does not have, and those that
+    /// violate [`keep_majority`](Plan::keep_majority).
     pub fn fit(mut self, nodes: usize, leads: bool) -> Plan {
         let keep = self.keep_majority;
         self.grudges.retain(|grudge| {
@@ -136,12 +132,12 @@ impl Plan {
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
     }
 
-    /// What faults of this kind do.
+    /// The effects used for this kind.
     pub fn measures(&self, kind: Kind) -> Vec<Effect> {
         self.measures.get(&kind).cloned().unwrap_or_else(|| kind.typical())
     }
 
-    /// Whom faults of this kind hit, if it is one of hosts.
+    /// The selectors used for this kind of host fault.
     pub fn victims(&self, kind: Kind) -> &[Selector] {
         match kind {
             Kind::Crash => &self.crash,
@@ -150,7 +146,7 @@ impl Plan {
         }
     }
 
-    /// Whether a fault depends on who leads, and the plan has one of its kind that hits any one node as well.
+    /// Whether a fault depends on the leader and the plan also allows its kind on an arbitrary node.
     fn may_hit_anybody(&self, fault: &Fault) -> bool {
         match fault {
             Fault::Links { grudge, .. } => grudge.needs_primary() && self.grudges.contains(&Grudge::IsolateOne),
@@ -166,7 +162,7 @@ impl Plan {
         }
     }
 
-    /// The fault of this kind's given turn, from zero.
+    /// Draws the fault for the given occurrence of a kind, starting at 0.
     fn draw(&self, kind: Kind, turn_of_kind: u64, seed: Seed) -> Fault {
         let (_, choice) = turn(seed, &[CHOICES, kind as u64], turn_of_kind, self.choices(kind));
         let measures = self.measures(kind);
@@ -182,8 +178,7 @@ impl Plan {
     }
 }
 
-/// Whose turn it is the `n`th time, when `choices` take turns in shuffled rounds: the round, and
-/// the index of the choice.
+/// The round and the index of the `n`th pick, when `choices` options rotate in shuffled rounds.
 fn turn(seed: Seed, key: &[u64], n: u64, choices: usize) -> (u64, usize) {
     let choices = choices.max(1);
     let round = n / choices as u64;

@@ -1,4 +1,4 @@
-//! From what is wanted to whom it hits, at the moment of injection.
+//! Resolves a fault to concrete hosts and links at injection time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use thiserror::Error;
 
 use crate::{Effect, Fault, Grudge, Host, HostHarm, Selector, Sides};
 
-/// What is known of a cluster at the moment of injection.
+/// The known state of a cluster at injection time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
     /// The members of the target.
     pub nodes: Vec<Host>,
     /// The client hosts.
     pub clients: Vec<Host>,
-    /// Who leads, by their own account, best known first. More than one may claim to.
+    /// The nodes that claim to lead, most credible first.
     pub primaries: Vec<Host>,
     /// The client host that holds a lock.
     pub holder: Option<Host>,
@@ -22,14 +22,14 @@ pub struct View {
     pub down: BTreeSet<Host>,
 }
 
-/// A fault that names whom it hits.
+/// A fault with concrete targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resolved {
     /// The kind's name: `partition`, `crash`, ….
     pub kind: &'static str,
-    /// What is done.
+    /// The effect.
     pub effect: Effect,
-    /// The fault in words: "partition: n1 | n2 n3 (halves)".
+    /// A description such as "partition: n1 | n2 n3 (halves)".
     pub what: String,
     /// The hosts that are hit, in order: those killed or stopped, or the ends of the links.
     pub hosts: Vec<Host>,
@@ -43,7 +43,7 @@ pub enum Unresolvable {
     /// No node is known to lead, or the one that does is held down.
     #[error("no node is known to lead")]
     NoPrimary,
-    /// Nobody holds a lock.
+    /// No client host holds a lock.
     #[error("no client host holds a lock")]
     NoHolder,
     /// Every host that could be chosen is held down by another fault.
@@ -52,9 +52,9 @@ pub enum Unresolvable {
     /// The target is too small.
     #[error("it needs at least {needed} nodes, and there are {found}")]
     TooFewNodes {
-        /// How many it needs.
+        /// The required number of nodes.
         needed: usize,
-        /// How many there are.
+        /// The actual number of nodes.
         found: usize,
     },
     /// There are no client hosts.
@@ -69,17 +69,17 @@ pub enum Unresolvable {
 }
 
 impl Unresolvable {
-    /// Whether it may be possible a moment later, so that waiting makes sense.
+    /// Whether the error may be temporary, so that retrying makes sense.
     pub fn may_pass(&self) -> bool {
         matches!(self, Unresolvable::NoPrimary | Unresolvable::NoHolder | Unresolvable::NobodyLeft)
     }
 }
 
 impl Fault {
-    /// Names whom the fault hits. `key` is the fault's number in its schedule.
+    /// Chooses the fault's targets. `key` is the fault's number in its schedule.
     ///
     /// # Errors
-    /// If the cluster as it stands has nobody whom the fault could hit.
+    /// If the cluster currently has no suitable target.
     pub fn resolve(&self, view: &View, seed: Seed, key: u64) -> Result<Resolved, Unresolvable> {
         let draw = Draw { view, seed, key };
         match self {
@@ -97,14 +97,14 @@ impl Fault {
 
 type Links = BTreeSet<(Host, Host)>;
 
-/// What the decisions of one fault depend on.
+/// The inputs of one fault's random decisions.
 struct Draw<'a> {
     view: &'a View,
     seed: Seed,
     key: u64,
 }
 
-/// What a decision is about; the second word of its key, after the fault's number.
+/// Decision topics, used as the second word of a key, after the fault's number.
 const ORDER: u64 = 1;
 const SIZE: u64 = 2;
 const CLIENTS: u64 = 3;
@@ -191,7 +191,7 @@ impl Draw<'_> {
         self.view.primaries.iter().find(|primary| self.view.nodes.contains(primary)).cloned()
     }
 
-    /// The directed links of a grudge, and what it does in words.
+    /// The directed links of a grudge, with a description.
     fn links(&self, grudge: &Grudge, clients: Sides) -> Result<(Links, String), Unresolvable> {
         let view = self.view;
         let n = view.nodes.len();
@@ -274,8 +274,8 @@ impl Draw<'_> {
         }
     }
 
-    /// Two groups of hosts. Who is drawn is drawn from those who aren't in the other group, if there are
-    /// any. Hosts that are down belong to them, too: their links are there when they come back.
+    /// Resolves two groups of hosts. Random picks avoid the other group if possible. Hosts that are down are included,
+    /// because their links matter when they return.
     fn groups(&self, number: u64, from: &Selector, to: &Selector) -> Result<(Vec<Host>, Vec<Host>), Unresolvable> {
         let drawn = |selector: &Selector| matches!(selector, Selector::One | Selector::Minority | Selector::Majority);
         let select = |which: u64, selector: &Selector, others: &[Host]| {
@@ -325,15 +325,14 @@ impl Draw<'_> {
         (links, format!("{} {between} {}{middle} ({name}{how})", first.join(" "), second.join(" ")))
     }
 
-    /// Each node sees the `reach` nearest on either side of it on a ring, itself, and nobody else:
-    /// `2 * reach + 1` nodes are a majority, but not all, from four nodes on.
+    /// Each node reaches only itself and its `reach` nearest neighbours on either side of a ring. With four or more
+    /// nodes, those `2 * reach + 1` are a majority but not all.
     fn ring(&self) -> (Links, String) {
         let order = self.shuffled(ORDER, &self.view.nodes);
         let n = order.len();
         let name = Grudge::MajoritiesRing.name();
         if n == 3 {
-            // On a ring of three everybody sees everybody; with one link cut, the three see three
-            // different majorities.
+            // A ring of three is fully connected. Cutting one link gives three different majorities.
             return named_links(&[(order[0].clone(), order[1].clone())], false, name);
         }
         let reach = (n / 2).div_ceil(2);
@@ -389,7 +388,7 @@ fn both_ways(pairs: impl Iterator<Item = (Host, Host)>) -> Links {
 
 fn named_links(pairs: &[(Host, Host)], one_way: bool, name: &str) -> (Links, String) {
     let links: Links = if one_way { pairs.iter().cloned().collect() } else { both_ways(pairs.iter().cloned()) };
-    // Links that are hit in both directions are said once.
+    // List a link only once if both directions are affected.
     let mut words: BTreeMap<(Host, Host), &str> = BTreeMap::new();
     for (from, to) in &links {
         if !links.contains(&(to.clone(), from.clone())) {

@@ -5,32 +5,32 @@ use std::time::Duration;
 
 use crate::{Fault, Lookout, Trigger, Turn};
 
-/// A fault and when it is in force.
+/// A fault with its timing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Timed {
-    /// Names the fault within its run, and is the key of every decision about it. It stays with
-    /// the fault when others are removed from the schedule.
+    /// Identifies the fault within its run and keys all its random decisions. The number is stable when other faults
+    /// are removed.
     pub number: u64,
-    /// When it is injected: since the main phase began, or since its trigger fired.
+    /// The injection time, relative to the start of the main phase or to the trigger.
     pub at: Duration,
-    /// How long until it is healed.
+    /// The time from injection to heal.
     pub lasts: Duration,
-    /// What is done.
+    /// The fault.
     pub fault: Fault,
-    /// What it waits for first.
+    /// The trigger to wait for, if any.
     pub when: Option<Trigger>,
-    /// What may be changed of it if it finds nobody to hit.
+    /// The adjustments allowed if the fault has no target.
     pub leeway: Leeway,
 }
 
-/// What nobody has asked for of a fault: a plan drew it, and could have drawn otherwise just as well.
+/// The aspects of a fault that a plan drew at random, and that the scheduler may therefore change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Leeway {
-    /// Nothing: the fault is given up if it has waited in vain.
+    /// No adjustment: the fault is abandoned if no target appears in time.
     None,
-    /// Its time: while other faults hold down all whom it could hit, it waits for their heal.
+    /// The fault may be postponed while other faults keep all its candidates down.
     Time,
-    /// Its aim as well: it is aimed [at anybody](Fault::at_anybody) if it has waited in vain for a node to lead.
+    /// The fault may also be redirected to [any node](Fault::at_anybody) if no leader appears in time.
     TimeAndAim,
 }
 
@@ -40,7 +40,7 @@ impl Timed {
         Timed { number, at, lasts, fault, when: None, leeway: Leeway::None }
     }
 
-    /// When it is healed: since the main phase began, or since its trigger fired.
+    /// The heal time, relative to the start of the main phase or to the trigger.
     pub fn end(&self) -> Duration {
         self.at.saturating_add(self.lasts)
     }
@@ -53,7 +53,7 @@ pub struct Schedule {
 }
 
 impl Lookout {
-    /// A watch for the triggers of these faults.
+    /// Creates a watcher for the triggers of these faults.
     pub fn over(faults: &[Timed]) -> Lookout {
         Lookout::new(faults.iter().filter_map(|timed| Some((timed.number, timed.when.as_ref()?))))
     }
@@ -71,23 +71,20 @@ impl Schedule {
         &self.faults
     }
 
-    /// When the last fault has been healed, as far as that is known before anything is run:
-    /// faults that wait for something are taken to have found it at once.
+    /// The heal time of the last fault, assuming that all triggers fire immediately.
     pub fn end(&self) -> Duration {
         self.faults.iter().map(Timed::end).max().unwrap_or_default()
     }
 
-    /// When each fault begins at the earliest, by its number: what is waited for of the cluster is
-    /// taken to happen as soon as the main phase begins, and other faults to be injected at once
-    /// and healed in their time. Faults that can never begin, because they wait for each other,
-    /// are not in it.
+    /// The earliest start of each fault, by number. Assumes that cluster events occur at the start of the main phase
+    /// and that faults are injected and healed on time. Faults that wait for each other in a cycle are omitted.
     ///
     /// Takes time quadratic in the number of faults.
     pub fn earliest(&self) -> BTreeMap<u64, Duration> {
         let mut lookout = Lookout::over(&self.faults);
         lookout.begin();
         let by_number: BTreeMap<u64, &Timed> = self.faults.iter().map(|timed| (timed.number, timed)).collect();
-        // What is going to happen: when, what, of which fault.
+        // The pending events: time, transition and fault number.
         let mut coming: BTreeSet<(Duration, Turn, u64)> = BTreeSet::new();
         for timed in &self.faults {
             if !matches!(timed.when, Some(Trigger::Faults { .. })) {
@@ -109,8 +106,8 @@ impl Schedule {
         earliest
     }
 
-    /// The same faults numbered from one, in their order, for a place where numbers are positions.
-    /// Triggers follow; one that waits only for faults that are not there has nothing to wait for.
+    /// The faults renumbered by position starting at 1, with their triggers updated. A trigger that refers only to
+    /// absent faults is removed.
     pub fn renumbered(&self) -> Vec<Timed> {
         let numbers: BTreeMap<u64, u64> =
             self.faults.iter().zip(1..).map(|(timed, number)| (timed.number, number)).collect();

@@ -5,27 +5,27 @@ use std::fmt;
 
 use crate::Host;
 
-/// Which hosts a fault hits. Hosts that another fault holds down are passed over,
-/// except by [`Selector::Names`].
+/// Selects the hosts that a fault affects. Hosts that another fault keeps down are skipped, except by
+/// [`Selector::Names`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Selector {
     /// These nodes or client hosts.
     Names(Vec<Host>),
     /// Any one node.
     One,
-    /// The largest number of nodes that is less than half of them. It takes three to have a minority.
+    /// The largest minority of the nodes. Requires at least three nodes.
     Minority,
     /// The smallest number of nodes that is more than half of them.
     Majority,
     /// Every node.
     All,
-    /// The node that leads, as far as observations tell at the moment of injection.
+    /// The leader, according to the observations at injection time.
     Primary,
-    /// Any one node that doesn't lead.
+    /// Any one follower.
     Backup,
-    /// Every node that doesn't lead.
+    /// Every follower.
     Backups,
-    /// The node that leads and any one that doesn't.
+    /// The leader and any one follower.
     PrimaryAndBackup,
     /// The client host that holds a lock at the moment of injection.
     Holder,
@@ -34,7 +34,7 @@ pub enum Selector {
 }
 
 impl Selector {
-    /// Every selector that needs no names, with one line about it.
+    /// Every selector without parameters, with a one-line description.
     pub const ALL: &'static [(Selector, &'static str)] = &[
         (Selector::One, "any one node"),
         (Selector::Minority, "as many nodes as are less than half"),
@@ -48,7 +48,7 @@ impl Selector {
         (Selector::Client, "any one client host"),
     ];
 
-    /// Its short name: `one`, `minority`, ….
+    /// The short name: `one`, `minority`, ….
     pub fn name(&self) -> &'static str {
         match self {
             Selector::Names(_) => "names",
@@ -65,22 +65,22 @@ impl Selector {
         }
     }
 
-    /// The selector with this name, if it needs no hosts' names.
+    /// Looks up a selector without parameters by name.
     pub fn named(name: &str) -> Option<Selector> {
         Selector::ALL.iter().map(|(selector, _)| selector).find(|selector| selector.name() == name).cloned()
     }
 
-    /// Whether it can only be resolved in a target where somebody leads.
+    /// Whether the selector requires a target with a leader.
     pub fn needs_primary(&self) -> bool {
         matches!(self, Selector::Primary | Selector::Backup | Selector::Backups | Selector::PrimaryAndBackup)
     }
 
-    /// Whether it chooses among the nodes, and not among client hosts as well.
+    /// Whether the selector can choose only nodes.
     pub fn is_of_nodes(&self) -> bool {
         !matches!(self, Selector::Names(_) | Selector::Holder | Selector::Client)
     }
 
-    /// How many nodes a target must have for it.
+    /// The minimum number of nodes required.
     pub fn least_nodes(&self) -> usize {
         match self {
             Selector::Minority => 3,
@@ -89,7 +89,7 @@ impl Selector {
         }
     }
 
-    /// Whether, with the hosts down that it selects, a majority of `nodes` nodes is left.
+    /// Whether a majority of `nodes` nodes remains when the selected hosts are down.
     pub fn leaves_majority(&self, nodes: usize) -> bool {
         let hit = match self {
             Selector::Names(names) => names.iter().filter(|name| name.starts_with('n')).collect::<BTreeSet<_>>().len(),

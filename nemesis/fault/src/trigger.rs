@@ -1,4 +1,4 @@
-//! What a fault may wait for, and the watch that is kept for it: the same in every world.
+//! Fault triggers and their watcher, shared by the simulator and real runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,59 +7,57 @@ use smol_str::SmolStr;
 
 use crate::Host;
 
-/// Something that is seen of a running cluster. Only what happens after the main phase began
-/// counts: what is so already doesn't become so.
+/// An event that a fault waits for. Only changes after the start of the main phase count, not states that already held.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
-    /// A node takes a part, by its own account.
+    /// A node reports a new role.
     Becomes {
-        /// Which node; any, if none is named.
+        /// The node; `None` matches any.
         node: Option<Host>,
-        /// Which part.
+        /// The role.
         part: Part,
-        /// The how-manieth time it happens, from one.
+        /// Which occurrence fires the trigger, starting at 1.
         nth: u32,
     },
-    /// Other faults of the schedule begin or end. One that could not be injected begins and ends
-    /// at the moment at which it is given up.
+    /// Other faults of the schedule start or end. An abandoned fault does both when it is abandoned.
     Faults {
-        /// Their numbers.
+        /// The numbers of those faults.
         numbers: BTreeSet<u64>,
-        /// The first of them begins, or the last of them ends.
+        /// Whether to wait for the first start or the last end.
         turn: Turn,
     },
-    /// So many operations have ended, whatever their outcome.
+    /// This many operations have completed, with any outcome.
     Operations(u64),
 }
 
 /// The beginning or the end of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Turn {
-    /// The first of them is in force.
+    /// The first of the faults is injected.
     Starts,
-    /// All of them are healed.
+    /// All of the faults are healed.
     Ends,
 }
 
-/// A part that a node may have in its cluster.
+/// A node role that a trigger can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
-    /// It leads; a leader of the next term has become one anew.
+    /// The leader. Leading a new term counts as becoming primary again.
     Primary,
-    /// It follows one that leads.
+    /// A follower.
     Backup,
-    /// It tries to become the one that leads.
+    /// A candidate in an election.
     Candidate,
-    /// It has started and doesn't take part yet.
+    /// A node that has started but does not participate yet.
     Recovering,
-    /// It is one of equals.
+    /// A member of a leaderless system.
     Replica,
-    /// It has no process: crashed, shut off or ended by itself.
+    /// A node that has crashed, was fenced or has exited.
     Down,
 }
 
 impl Part {
-    /// Every part, with one line about it.
+    /// Every role, with a one-line description.
     pub const ALL: &'static [(Part, &'static str)] = &[
         (Part::Primary, "the node that leads; `leader` is the same"),
         (Part::Backup, "a node that follows; `follower` is the same"),
@@ -69,7 +67,7 @@ impl Part {
         (Part::Down, "a node without a process"),
     ];
 
-    /// Its short name: `primary`, `backup`, ….
+    /// The short name: `primary`, `backup`, ….
     pub fn name(self) -> &'static str {
         match self {
             Part::Primary => "primary",
@@ -81,7 +79,7 @@ impl Part {
         }
     }
 
-    /// The part with this name. Consensus groups say `leader` and `follower`.
+    /// Looks up a role by name. `leader` and `follower` are accepted as aliases.
     pub fn named(name: &str) -> Option<Part> {
         match name {
             "leader" => Some(Part::Primary),
@@ -90,7 +88,7 @@ impl Part {
         }
     }
 
-    /// Whether there is such a part in a target where somebody leads, or where nobody does.
+    /// Whether the role exists in a target with a leader (`leads`) or without one.
     pub fn fits(self, leads: bool) -> bool {
         match self {
             Part::Primary | Part::Backup | Part::Candidate => leads,
@@ -142,7 +140,7 @@ fn ordinal(n: u32) -> String {
     format!("{n}{ending} time")
 }
 
-/// A fault that waits for its trigger, and what is left of it.
+/// A fault with the unmet remainder of its trigger.
 #[derive(Clone, Debug)]
 struct Waiting {
     number: u64,
@@ -150,7 +148,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Notes that what a trigger counts has happened once more; whether that was the last time.
+    /// Counts one occurrence. Returns whether the trigger fires.
     fn once(&mut self) -> bool {
         match &mut self.trigger {
             Trigger::Becomes { nth: left, .. } => {
@@ -166,43 +164,42 @@ impl Waiting {
     }
 }
 
-/// Watches a cluster for the triggers of a schedule. Whoever runs the cluster tells it what is
-/// seen, in order, and is told the numbers of the faults whose triggers that was. Each fires once.
+/// Matches cluster events against the triggers of a schedule. The driver reports events in order and gets back the
+/// numbers of the triggered faults. Each trigger fires once.
 ///
-/// What nodes say of themselves before [`begin`](Lookout::begin) is what later changes are
-/// measured by, and fires nothing. Being told something takes time linear in the number of faults
-/// that still wait.
+/// Roles reported before [`begin`](Self::begin) set the baseline and fire nothing. Each event takes time linear in the
+/// number of waiting faults.
 #[derive(Clone, Debug, Default)]
 pub struct Lookout {
     begun: bool,
     waiting: Vec<Waiting>,
-    /// What each node last said: its part, and its term if it leads.
+    /// Each node's last role, and its term if it leads.
     parts: BTreeMap<Host, (Option<Part>, u64)>,
 }
 
 impl Lookout {
-    /// A watch for these faults' triggers, as (number, trigger).
+    /// Creates a watcher from pairs of fault number and trigger.
     pub fn new<'a>(triggered: impl IntoIterator<Item = (u64, &'a Trigger)>) -> Lookout {
         let waiting = triggered.into_iter().map(|(number, trigger)| Waiting { number, trigger: trigger.clone() });
         Lookout { waiting: waiting.collect(), ..Lookout::default() }
     }
 
-    /// Whether nothing is waited for, so that nothing need be told.
+    /// Whether no trigger is pending, so that events need not be reported.
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// The main phase begins: from now on things count.
+    /// Starts the main phase, after which triggers can fire.
     pub fn begin(&mut self) {
         self.begun = true;
     }
 
-    /// The faults whose triggers have not fired, with what each waits for, or for what is left of.
+    /// The faults whose triggers have not fired.
     pub fn waiting(&self) -> impl Iterator<Item = u64> + '_ {
         self.waiting.iter().map(|waiting| waiting.number)
     }
 
-    /// A node says what it is. Returns the faults that this fires.
+    /// Reports a node's role. Returns the faults that this fires.
     pub fn role(&mut self, node: &str, role: &str, leads: bool, term: u64) -> Vec<u64> {
         self.becomes(node, Part::of(role, leads), if leads { term } else { 0 })
     }

@@ -1,124 +1,122 @@
-//! What a conductor asks of a world, and what it wants to know of it.
+//! The commands that the fault scheduler gives its driver, and the cluster state that it needs.
 
 use std::collections::BTreeSet;
 
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use duress_fault::{Host, Resolved, View};
 
-/// Something that a world is to do. Nodes are named by their places in the script.
+/// A command for the driver. Nodes are identified by their index in the run configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Order {
-    /// Come back [with this](crate::Conductor::wake) when it is time.
+    /// Set a timer, and [report](crate::Conductor::wake) its expiry.
     Wait {
-        /// When, on the world's clock.
+        /// The expiry time on the driver's clock.
         at: u64,
-        /// With what.
+        /// The value to pass back.
         wake: Wake,
     },
-    /// Look at the cluster, and [tell](crate::Conductor::choose) what is seen.
+    /// Observe the cluster and [report](crate::Conductor::choose) its state.
     Look {
         /// The fault that is to be injected.
         number: u64,
     },
-    /// Look whether all is as it should be with those whom it hits, do it to them, and
-    /// [say so](crate::Conductor::applied); or [refuse](crate::Conductor::refused).
+    /// Check the targets' state, inject the fault and [confirm](crate::Conductor::applied), or
+    /// [refuse](crate::Conductor::refused).
     Apply {
-        /// Of which fault.
+        /// The fault's number.
         number: u64,
-        /// What is done to whom.
+        /// The effect and its targets.
         resolved: Resolved,
     },
-    /// Look what has become of a fault, and [tell](crate::Conductor::measured).
+    /// Measure a fault's effect and [report](crate::Conductor::measured) the result.
     Measure {
-        /// Which fault.
+        /// The fault's number.
         number: u64,
-        /// Whether it was applied, or undone.
+        /// Whether to verify the injection or the heal.
         stage: Stage,
     },
-    /// Undo it, and [say so](crate::Conductor::undone).
+    /// Heal a fault and [confirm](crate::Conductor::undone).
     Undo {
-        /// Which fault.
+        /// The fault's number.
         number: u64,
     },
-    /// A fault that strikes again and again strikes a node once more; the world
-    /// [says so](crate::Conductor::struck) when it has.
+    /// Repeat a recurring fault on a node and [confirm](crate::Conductor::struck).
     Strike {
-        /// Which fault.
-        number: u64,
-        /// Which node.
-        node: usize,
-    },
-    /// The operator starts a node again that was shut off or had ended, and the world
-    /// [says](crate::Conductor::runs) when it serves.
-    Start {
-        /// Which node.
-        node: usize,
-    },
-    /// This goes into the history.
-    Fault(FaultEvent),
-    /// And so does this.
-    Evidence(Evidence),
-    /// A fault has been given up. All that has to be said of it is on record.
-    GaveUp {
-        /// What kind of fault it was.
-        kind: &'static str,
-    },
-}
-
-/// What a conductor waits for. It knows by itself whether that still matters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wake {
-    /// A fault's time has come.
-    Comes {
-        /// Its number.
-        number: u64,
-    },
-    /// A fault's time is over.
-    Ends {
-        /// Its number.
-        number: u64,
-    },
-    /// A fault strikes a node once more.
-    Strikes {
-        /// Its number.
+        /// The fault's number.
         number: u64,
         /// The node.
         node: usize,
     },
-    /// The operator comes by.
+    /// Restart a node that was fenced or has exited, and [report](crate::Conductor::runs) when it is ready.
+    Start {
+        /// The node.
+        node: usize,
+    },
+    /// Record a fault event in the history.
+    Fault(FaultEvent),
+    /// Record evidence in the history.
+    Evidence(Evidence),
+    /// A fault was abandoned. The preceding commands have recorded that.
+    GaveUp {
+        /// The fault's kind.
+        kind: &'static str,
+    },
+}
+
+/// A timer of the fault scheduler. Stale timers are ignored, so they need no cancellation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Wake {
+    /// A fault is due to be injected.
+    Comes {
+        /// The fault's number.
+        number: u64,
+    },
+    /// A fault is due to be healed.
+    Ends {
+        /// The fault's number.
+        number: u64,
+    },
+    /// A recurring fault is due to repeat on a node.
+    Strikes {
+        /// The fault's number.
+        number: u64,
+        /// The node.
+        node: usize,
+    },
+    /// Fenced and exited nodes are due to be restarted.
     Operator,
 }
 
-/// What is seen of a cluster at one moment.
+/// A snapshot of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sight {
     /// The nodes, in order.
     pub nodes: Vec<NodeSight>,
-    /// The client host that holds a lock, by its place in the script.
+    /// The index of the client host that holds a lock.
     pub holder: Option<usize>,
 }
 
-/// What is seen of a node.
+/// A snapshot of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeSight {
-    /// Whether it has a process, running or stopped.
+    /// Whether the node has a process, running or paused.
     pub runs: bool,
-    /// Its term, if it leads by its own account.
+    /// The node's term, if it claims to lead.
     pub leads: Option<u64>,
 }
 
 impl Sight {
-    /// What is known of the cluster, with the hosts that faults hold down.
+    /// Builds the view for resolving a fault. `down` holds the hosts that faults keep down.
     pub(crate) fn view(&self, nodes: &[Host], clients: &[Host], mut down: BTreeSet<Host>) -> View {
         let mut primaries: Vec<(u64, &Host)> = Vec::new();
         for (node, name) in self.nodes.iter().zip(nodes) {
             primaries.extend(node.leads.map(|term| (term, name)));
-            // One that something else has shut off is down as well: there is no process to hit.
+            // A node that stopped for another reason has no process to target either.
             if !node.runs {
                 down.insert(name.clone());
             }
         }
-        // The one with the highest term is the best known.
+        // The leader with the highest term is the most credible.
         primaries.sort_by_key(|(term, _)| std::cmp::Reverse(*term));
         View {
             nodes: nodes.to_vec(),

@@ -1,30 +1,27 @@
-//! The life of a fault, once for every world: whom it hits and when, what it waits for, when it is
-//! given up, when it is healed, and what the history says of it.
+//! The fault scheduler, shared by the simulator and real runs. It decides when each fault is injected, healed or
+//! abandoned, which hosts it affects, and what the history records.
 //!
-//! A [`Conductor`] is told what happens (time passes, a node takes a part, a fault was applied,
-//! measured or undone, a node was shut off) and answers with [`Order`]s. A world obeys them: it
-//! applies, undoes, measures, records and waits, and decides nothing. That is all a world is asked
-//! for, so the simulated one and the real one differ in how a link is cut, and in nothing else.
+//! A [`Conductor`] receives events (a timer expired, a node changed role or was fenced, a fault was injected, measured
+//! or healed) and returns [`Order`]s. A driver executes them and makes no decisions, so simulated and real runs differ
+//! only in the mechanics of a fault.
 //!
-//! It is pure and deterministic. It has no clock: times are nanoseconds of whatever clock the world
-//! goes by, and to wait is an order like any other, whose [`Wake`] comes back when the time has.
-//! Orders are to be obeyed one after the other, and what follows from obeying one comes before the
-//! next. A world in which that takes time (probes need some) lets nobody in between, except to
-//! heal a fault that is [due](Conductor::next_heal).
+//! The scheduler is sans-IO and deterministic. Times are nanoseconds on the driver's clock, and waiting is a command
+//! whose [`Wake`] the driver passes back on expiry. Commands must be executed in order, each with its follow-up
+//! commands before the next. If that takes time, as probes do, the driver must not interleave anything except a heal
+//! that is [due](Conductor::next_heal).
 //!
-//! The life of a fault:
+//! The states of a fault:
 //!
 //! ```text
-//! waits for its trigger ─> comes ─> Look ─> Apply ─> Measure ─> in force ─> Undo ─> Measure ─> over
-//!          │                 └─ nobody to hit: looks again ─┐
-//!          └────────────────── given up: on record as not injected
+//! awaiting trigger ─> due ─> Observe ─> Inject ─> Measure ─> active ─> Heal ─> Measure ─> done
+//! │                          └─ no target: retry ─┐
+//! └───────────────────────────────────────────────┴─> abandoned: recorded as not injected
 //! ```
 //!
-//! Beside the faults of a schedule there are those that nobody scheduled, numbered from
-//! [`UNSCHEDULED`]: a node that the cluster itself shut off, a node that ended by itself, and the
-//! nodes that are held back while a quorum alone must serve.
+//! Unscheduled faults are numbered above [`UNSCHEDULED`]: a fenced node, a node that exited by itself, and the nodes
+//! that are held back while a quorum must serve alone.
 //!
-//! This crate must not know how anything is done to anybody, nor what a target is.
+//! This crate must not depend on fault implementations or targets.
 
 mod command;
 mod measurement;
@@ -40,12 +37,12 @@ pub use scheduler::{Conductor, Departure, Fencing, InForce, Standing};
 
 use std::time::Duration;
 
-/// Faults that nobody scheduled are numbered above this.
+/// Unscheduled faults are numbered above this value.
 pub const UNSCHEDULED: u64 = 1 << 32;
-/// How long a fault waits, at least, for whom it is to hit: a primary, a holder.
+/// The minimum time that a fault waits for its target, such as a primary or a lock holder.
 pub const PATIENCE: Duration = Duration::from_secs(3);
-/// A fault that finds nobody to hit looks again after this long.
+/// The retry interval of a fault that has no target.
 pub const AGAIN: Duration = Duration::from_millis(5);
-/// The operator comes by so long after a node was shut off or ended, if no fault is in force. While
-/// one is, it comes when the last is healed.
+/// The delay before a fenced or exited node is restarted. If faults are active, the restart instead follows the last
+/// heal.
 pub const OPERATOR: Duration = Duration::from_secs(1);

@@ -1,37 +1,37 @@
-//! What a measurement says.
+//! The result of verifying a fault.
 
 use std::collections::BTreeMap;
 
 use smol_str::{SmolStr, format_smolstr};
 
-/// What was measured of a fault.
+/// The measurements of one stage of a fault.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// What is not as it should be. Nothing: all is as claimed.
+    /// The observations that contradict the expected state.
     pub wrong: Vec<String>,
-    /// What is as claimed.
+    /// The observations that confirm the expected state.
     pub seen: Vec<String>,
-    /// In numbers, for the history.
+    /// The metrics for the history.
     pub figures: BTreeMap<SmolStr, f64>,
 }
 
 impl Found {
-    /// Notes a claim, and whether it was found to hold.
+    /// Records an observation and whether it matches the expected state.
     pub fn claim(&mut self, (words, holds): (String, bool)) {
         if holds { &mut self.seen } else { &mut self.wrong }.push(words);
     }
 
-    /// Notes a figure of one of the hosts.
+    /// Records a metric of a host.
     pub fn figure(&mut self, name: &str, host: &str, value: f64) {
         self.figures.insert(format_smolstr!("{name}_{host}"), value);
     }
 
-    /// Whether all is as claimed. A fault of which nothing was seen has hit nothing.
+    /// Whether there is no problem and at least one confirmation. Without any, the fault hit nothing.
     pub fn holds(&self) -> bool {
         self.wrong.is_empty() && !self.seen.is_empty()
     }
 
-    /// What is wrong, or what was seen if nothing is.
+    /// Describes the problems or, if there are none, the confirmations.
     pub fn words(&self) -> String {
         match (&self.wrong[..], &self.seen[..]) {
             ([], []) => "the fault hit nothing".into(),

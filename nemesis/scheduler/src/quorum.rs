@@ -5,20 +5,19 @@ use std::collections::BTreeSet;
 use duress_core::seed::{Seed, shuffled};
 use duress_fault::{Effect, Host, HostHarm, LinkHarm, Resolved};
 
-/// The nodes that stay away while the others serve, and the fault that keeps them away.
+/// A split of the nodes into a quorum that must serve and a rest that is kept unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldBack {
     /// The nodes that are healed, in order.
     pub healed: Vec<Host>,
-    /// The nodes that stay away, in order.
+    /// The unavailable nodes, in order.
     pub away: Vec<Host>,
-    /// Kills them, or cuts them off from everybody.
+    /// The fault that kills or isolates the unavailable nodes.
     pub fault: Resolved,
 }
 
 impl HeldBack {
-    /// Draws which `first` nodes are healed, and whether the rest is down or cut off. `None` if
-    /// that leaves no rest.
+    /// Draws `first` nodes to heal, and whether the rest is killed or isolated. `None` if no node remains.
     pub fn draw(nodes: &[Host], clients: &[Host], first: usize, seed: Seed) -> Option<HeldBack> {
         if first >= nodes.len() {
             return None;

@@ -1,4 +1,4 @@
-//! What a run is to be, in whichever world.
+//! The run configuration shared by the simulator and real runs.
 
 use std::time::Duration;
 
@@ -7,37 +7,36 @@ use duress_core::seed::Seed;
 use duress_fault::Timed;
 use smol_str::SmolStr;
 
-/// What every world is asked for alike. What only one of them needs is in that world's own plan.
+/// The settings that every driver needs. Driver-specific ones belong in the driver's own plan.
 #[derive(Clone, Debug)]
 pub struct Course {
     /// The scenario's name.
     pub scenario: SmolStr,
     /// The members of the target.
     pub nodes: Vec<Host>,
-    /// Clients ask the first so many of them, at least one. The others only have to run.
+    /// The number of nodes, from the start of the list, that serve clients; at least 1.
     pub asked: usize,
     /// The client hosts, at least one.
     pub clients: Vec<Host>,
-    /// How many processes are at work at a time.
+    /// The number of concurrent client processes.
     pub concurrency: usize,
     /// How long the main phase lasts.
     pub time: Duration,
     /// The main phase goes on for [`time`](Course::time) if the clients finish earlier than this. At a low rate
     /// their last operation can precede a scheduled fault. Invariant: `min_time <= time`.
     pub min_time: Duration,
-    /// What is done to the target meanwhile, in the order of its injection.
+    /// The faults, in order of injection.
     pub schedule: Vec<Timed>,
-    /// Fixes everything that is asked for.
+    /// Determines all random choices.
     pub seed: Seed,
     /// How long the healed target may take to answer again.
     pub recovery: Duration,
-    /// So many nodes, drawn from the seed, are healed first and must answer within
-    /// [`recovery`](Course::recovery), while all others are down or cut off from everybody. `None`:
-    /// everything is healed at once.
+    /// The number of nodes, drawn from the seed, that are healed first. They must respond within
+    /// [`recovery`](Self::recovery) while the others are down or isolated. `None` heals everything at once.
     pub heal_first: Option<usize>,
-    /// An operation may take this long before its client host is given up on.
+    /// How long to wait for a client host to complete an operation.
     pub patience: Duration,
-    /// The name of the operation by which nodes are asked whether they serve.
+    /// The name of the operation that probes whether a node serves.
     pub probe: &'static str,
     /// Whether the resource that locks protect checks tokens.
     pub fencing: bool,
@@ -46,7 +45,7 @@ pub struct Course {
 }
 
 impl Default for Course {
-    /// Nothing is asked of nobody.
+    /// An empty run without hosts.
     fn default() -> Course {
         Course {
             scenario: SmolStr::default(),

@@ -1,4 +1,4 @@
-//! The faults of a schedule, from their time to their heal.
+//! The state machine of scheduled faults, from trigger to heal.
 
 mod unscheduled;
 
@@ -14,8 +14,8 @@ use crate::{AGAIN, Course, Found, HeldBack, Order, PATIENCE, Sight, Wake};
 use unscheduled::Unscheduled;
 pub use unscheduled::{Departure, Fencing};
 
-/// Conducts the faults of one run; see [the crate](crate). Being told something takes time linear
-/// in the number of faults, and none to speak of if no fault waits for it.
+/// Schedules the faults of one run; see [the crate documentation](crate). An event takes time linear in the number of
+/// faults, and negligible time if no trigger is pending.
 #[derive(Debug)]
 pub struct Conductor {
     nodes: Vec<Host>,
@@ -35,55 +35,55 @@ pub struct Conductor {
 struct Planned {
     timed: Timed,
     fate: Fate,
-    /// Why there was nobody to hit when it last looked.
+    /// The reason why the last attempt found no target.
     in_vain: Option<Unresolvable>,
 }
 
-/// How far a fault of the schedule has come.
+/// The progress of a scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// Its trigger has not fired, or the main phase has not begun.
+    /// The trigger has not fired, or the main phase has not begun.
     Waits,
-    /// Its time is known; it is given up when nobody is there to hit from then until then.
+    /// Due at `at`, and abandoned if there is still no target at `until`.
     Comes { at: u64, until: u64 },
-    /// It was applied.
+    /// The fault was injected.
     Applied,
-    /// It was given up.
+    /// The fault was abandoned.
     GivenUp,
 }
 
-/// A fault in force, or on its way there or out.
+/// A fault that is active, or being injected or healed.
 #[derive(Clone, Debug)]
 pub struct InForce {
-    /// Its number.
+    /// The fault's number.
     pub number: u64,
-    /// What is done to whom.
+    /// The effect and its targets.
     pub resolved: Resolved,
-    /// When it was undone, if it was.
+    /// The time of the heal; 0 until then.
     pub undone_at: u64,
     step: Step,
-    /// How long it stays; `None` of one that stays until it is healed on purpose.
+    /// The duration; `None` if the fault stays until it is explicitly healed.
     lasts: Option<u64>,
     /// When it is due to be healed. Set when it is applied, if it has a duration.
     due: Option<u64>,
-    /// What was wrong before it was applied.
+    /// The problems found before injection.
     before: Vec<String>,
-    /// It is to be healed as soon as it is in force.
+    /// Whether to heal the fault as soon as it is verified.
     unwanted: bool,
-    /// Nodes that have yet to start before it is measured that it is healed.
+    /// The nodes that must start before the heal is verified.
     awaiting: Vec<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Applying,
-    /// Applied, and being measured.
+    /// Injected and being verified.
     Applied,
     Standing,
     Undoing,
-    /// Undone; nodes start, or it is being measured.
+    /// Healed and waiting for nodes to start.
     Undone,
-    /// Undone, and being measured.
+    /// Healed and being verified.
     Measuring,
 }
 
@@ -93,12 +93,12 @@ impl InForce {
         self.due
     }
 
-    /// Whether it has been done and not been undone.
+    /// Whether the fault has been injected and not yet healed.
     pub fn is_standing(&self) -> bool {
         (Step::Applied..=Step::Undoing).contains(&self.step)
     }
 
-    /// Whether it holds this host down: killed, stopped, or coming and going.
+    /// Whether the fault keeps this host killed, paused or in a crash loop.
     fn holds_down(&self, host: &str) -> bool {
         let Effect::Hosts(harm) = self.resolved.effect else { return false };
         let down = harm.takes_down() || matches!(harm, HostHarm::Stop | HostHarm::Suspend | HostHarm::CrashLoop { .. });
@@ -117,26 +117,26 @@ impl InForce {
     }
 }
 
-/// What is in force, by and large.
+/// A summary of the active faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Faults are in force, or being applied or healed.
+    /// Faults are active, or being injected or healed.
     Faults,
-    /// Nothing but what holds back the nodes that are not healed first.
+    /// Only the fault that holds nodes outside the quorum is active.
     Rest,
-    /// Nothing.
+    /// No fault is active.
     Nothing,
 }
 
 impl Default for Conductor {
-    /// One that has nothing to conduct.
+    /// A scheduler with an empty schedule.
     fn default() -> Conductor {
         Conductor::new(&Course::default())
     }
 }
 
 impl Conductor {
-    /// A conductor for one run.
+    /// Creates a scheduler for one run.
     pub fn new(course: &Course) -> Conductor {
         let Course { nodes, clients, schedule, seed, heal_first, .. } = course;
         Conductor {
@@ -164,7 +164,7 @@ impl Conductor {
         untriggered.collect::<Vec<_>>().into_iter().flat_map(|place| self.comes(place, now)).collect()
     }
 
-    /// A node says what it is.
+    /// Reports a node's role.
     pub fn role(&mut self, node: usize, role: &str, leads: bool, term: u64, now: u64) -> Vec<Order> {
         self.sees(now, |lookout, nodes| lookout.role(&nodes[node], role, leads, term))
     }
@@ -196,7 +196,7 @@ impl Conductor {
         self.planned.iter().position(|planned| planned.timed.number == number)
     }
 
-    /// A fault is to be injected so long after this moment, or as soon after as there is whom to hit.
+    /// Schedules a fault for its delay after `since`, or as soon afterwards as it has a target.
     fn comes(&mut self, place: usize, since: u64) -> Option<Order> {
         let Planned { timed, fate, .. } = &mut self.planned[place];
         if *fate != Fate::Waits {
@@ -204,11 +204,11 @@ impl Conductor {
         }
         let at = since.saturating_add(nanos(timed.at));
         *fate = Fate::Comes { at, until: at.saturating_add(nanos(timed.lasts.max(PATIENCE))) };
-        // After the main phase it is of use to know that its trigger had fired, but no more.
+        // After the main phase, only record that the trigger fired.
         self.main.then_some(Order::Wait { at, wake: Wake::Comes { number: timed.number } })
     }
 
-    /// It is time for something that was waited for.
+    /// Handles an expired timer.
     pub fn wake(&mut self, wake: Wake) -> Vec<Order> {
         match wake {
             Wake::Comes { number } if self.coming(number).is_some() => vec![Order::Look { number }],
@@ -222,7 +222,7 @@ impl Conductor {
         }
     }
 
-    /// The place of a fault that is to be injected, and when it is given up.
+    /// The index of a pending fault and the time at which it is abandoned.
     fn coming(&self, number: u64) -> Option<(usize, u64)> {
         let place = self.place(number)?;
         match self.planned[place].fate {
@@ -231,7 +231,7 @@ impl Conductor {
         }
     }
 
-    /// This is seen of the cluster at the moment at which a fault is to be injected.
+    /// Resolves a due fault against a snapshot of the cluster.
     pub fn choose(&mut self, number: u64, sight: &Sight, now: u64) -> Vec<Order> {
         let Some((place, until)) = self.coming(number) else { return Vec::new() };
         let hosts = self.nodes.iter().chain(&self.clients);
@@ -253,7 +253,7 @@ impl Conductor {
                 self.planned[place].fate = Fate::Applied;
                 vec![self.apply(number, resolved, lasts)]
             }
-            // A primary or a holder may be there in a moment.
+            // A primary or a lock holder may appear shortly.
             Err(why) if waits_for_heal || (why.may_pass() && now < until) => {
                 self.planned[place].in_vain = Some(why);
                 vec![Order::Wait { at: now.saturating_add(nanos(AGAIN)), wake: Wake::Comes { number } }]
@@ -277,7 +277,7 @@ impl Conductor {
         Order::Apply { number, resolved }
     }
 
-    /// A fault that can't be injected is on record as not proven.
+    /// Abandons a fault that can't be injected, and records it as unverified.
     fn give_up(&mut self, place: usize, why: &str, now: u64) -> Vec<Order> {
         let Planned { timed, fate, .. } = &mut self.planned[place];
         *fate = Fate::GivenUp;
@@ -306,7 +306,7 @@ impl Conductor {
         [Order::Evidence(evidence), Order::GaveUp { kind }]
     }
 
-    /// The world can't do what was ordered, and has done nothing.
+    /// Reports that the driver can't inject a fault and has changed nothing.
     pub fn refused(&mut self, number: u64, why: &str, now: u64) -> Vec<Order> {
         self.in_force.retain(|one| one.number != number || one.step != Step::Applying);
         match self.place(number) {
@@ -315,7 +315,7 @@ impl Conductor {
         }
     }
 
-    /// A fault was applied; `before` is what was not as it should be with those whom it hits.
+    /// Reports an injection. `before` lists the problems that its targets already had.
     pub fn applied(&mut self, number: u64, before: Vec<String>, now: u64) -> Vec<Order> {
         let Some(one) = self.at(number, Step::Applying) else { return Vec::new() };
         one.before = before;
@@ -327,7 +327,7 @@ impl Conductor {
         orders
     }
 
-    /// A fault was measured.
+    /// Reports the measurement of a fault.
     pub fn measured(&mut self, number: u64, stage: Stage, found: Found, now: u64) -> Vec<Order> {
         let (step, words) = (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, found.words());
         let Some(one) = self.at(number, step) else { return Vec::new() };
@@ -345,20 +345,20 @@ impl Conductor {
             if unwanted { orders.extend(self.heal(number)) } else { orders.extend(wait) }
         } else {
             self.in_force.retain(|one| one.number != number);
-            // The operator comes by and repairs what the cluster itself shut off.
+            // Restart the nodes that were fenced or have exited.
             orders.extend(self.operator());
         }
         orders
     }
 
-    /// The verified fault that is due to be healed first: its due time and its number. A world whose probes take
-    /// time interrupts them then and calls [`heal`](Self::heal).
+    /// The due time and number of the next verified fault to heal. A driver with slow probes interrupts them at that
+    /// time and calls [`heal`](Self::heal).
     pub fn next_heal(&self) -> Option<(u64, u64)> {
         let verified = self.in_force.iter().filter(|one| one.step == Step::Standing);
         verified.filter_map(|one| Some((one.due?, one.number))).min()
     }
 
-    /// The fault with this number, if it has come so far.
+    /// The fault with this number, if it is at this step.
     fn at(&mut self, number: u64, step: Step) -> Option<&mut InForce> {
         self.in_force.iter_mut().find(|one| one.number == number && one.step == step)
     }
@@ -368,7 +368,7 @@ impl Conductor {
         self.planned.iter().map(|planned| planned.timed.number + 1).max().unwrap_or(1)
     }
 
-    /// A fault that the schedule did not have is to be injected now, and healed after `lasts`.
+    /// Adds a fault that is injected now and healed after `lasts`.
     pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<Order> {
         let timed = Timed::new(number, Duration::ZERO, lasts, fault);
         let fate = Fate::Comes { at: now, until: now.saturating_add(nanos(PATIENCE)) };
@@ -376,8 +376,8 @@ impl Conductor {
         vec![Order::Look { number }]
     }
 
-    /// Heals a fault. One that is being applied is healed as soon as it is in force, for what has
-    /// not been measured can't be proven.
+    /// Heals a fault. A fault that is still being injected is measured first, because it could not be verified
+    /// otherwise.
     pub fn heal(&mut self, number: u64) -> Vec<Order> {
         let Some(one) = self.in_force.iter_mut().find(|one| one.number == number) else { return Vec::new() };
         match one.step {
@@ -391,8 +391,7 @@ impl Conductor {
         Vec::new()
     }
 
-    /// A fault was undone, and these nodes have been told to start: only when each of them
-    /// [has](Self::settled) is the heal measured.
+    /// Reports a heal. It is verified once all nodes in `awaiting` have [started](Self::settled).
     pub fn undone(&mut self, number: u64, awaiting: Vec<usize>, now: u64) -> Vec<Order> {
         let Some(one) = self.at(number, Step::Undoing) else { return Vec::new() };
         one.step = Step::Undone;
@@ -405,7 +404,7 @@ impl Conductor {
         orders
     }
 
-    /// A node has started, or will not for now: faults whose heal waited for it go on.
+    /// Reports that a node has started or will not start for now, releasing the heals that wait for it.
     pub fn settled(&mut self, node: usize) -> Vec<Order> {
         self.in_force.iter_mut().for_each(|one| one.awaiting.retain(|awaited| *awaited != node));
         self.all_back()
@@ -422,7 +421,7 @@ impl Conductor {
         orders
     }
 
-    /// How often a fault strikes, if it does so again and again and is in force.
+    /// The interval of an active recurring fault.
     fn strikes(&self, number: u64) -> Option<Duration> {
         let one = self.in_force.iter().find(|one| one.number == number && one.step < Step::Undoing)?;
         match one.resolved.effect {
@@ -431,16 +430,15 @@ impl Conductor {
         }
     }
 
-    /// A fault that strikes again and again has struck a node.
+    /// Reports that a recurring fault has acted on a node.
     pub fn struck(&mut self, number: u64, node: usize, now: u64) -> Vec<Order> {
         let wait = |every| Order::Wait { at: now.saturating_add(nanos(every)), wake: Wake::Strikes { number, node } };
         self.strikes(number).map(wait).into_iter().collect()
     }
 
-    /// Ends the main phase. Every fault that is still pending is recorded as not injected, except those that a
-    /// plan can spare: the plan could as well have drawn one fault less.
-    /// With `hold`, the nodes that are not healed first are kept away: before anything is
-    /// [healed](Self::heal_all), so that they are never there in between.
+    /// Ends the main phase. Pending faults are recorded as not injected, except those that a plan could equally have
+    /// left out. With `hold`, the nodes outside the quorum are made unavailable before anything is
+    /// [healed](Self::heal_all), so that they are never reachable in between.
     pub fn main_over(&mut self, hold: bool, now: u64) -> Vec<Order> {
         if !std::mem::take(&mut self.main) {
             return Vec::new();
@@ -475,7 +473,7 @@ impl Conductor {
         orders
     }
 
-    /// Whether a run lacks nothing that was asked for without a fault that is still to come.
+    /// Whether the run covers everything requested even without this pending fault.
     fn can_spare(&self, Planned { timed, in_vain, .. }: &Planned) -> bool {
         let is_alike = |other: &Planned| other.fate == Fate::Applied && other.timed.fault.kind() == timed.fault.kind();
         match (timed.leeway, in_vain) {
@@ -485,21 +483,20 @@ impl Conductor {
         }
     }
 
-    /// Heals everything but what holds nodes back.
+    /// Heals all faults except the one that holds nodes outside the quorum.
     pub fn heal_all(&mut self) -> Vec<Order> {
         let numbers: Vec<u64> = self.planned.iter().map(|planned| planned.timed.number).collect();
         numbers.into_iter().flat_map(|number| self.heal(number)).collect()
     }
 
-    /// Only those are healed who are healed first, and they must serve: somebody comes by and starts
-    /// those among them that the cluster itself shut off.
+    /// Restarts the fenced or exited members of the quorum that must serve alone.
     pub fn quorum(&self) -> Vec<Order> {
         let healed = self.held.iter().flat_map(|(_, held)| &held.healed);
         let nodes = healed.filter_map(|name| self.nodes.iter().position(|node| node == name));
         nodes.filter(|node| self.unscheduled.is_down(*node)).map(|node| Order::Start { node }).collect()
     }
 
-    /// The rest is healed as well.
+    /// Heals the nodes outside the quorum.
     pub fn end_hold(&mut self) -> Vec<Order> {
         match self.held.take() {
             Some((number, _)) => self.heal(number),
@@ -507,13 +504,12 @@ impl Conductor {
         }
     }
 
-    /// Who is healed first and who is held back, from the end of the main phase until
-    /// [all are healed](Self::end_hold).
+    /// The quorum split, from the end of the main phase until [all nodes are healed](Self::end_hold).
     pub fn held(&self) -> Option<&HeldBack> {
         self.held.as_ref().map(|(_, held)| held)
     }
 
-    /// What is in force.
+    /// Summarizes the active faults.
     pub fn standing(&self) -> Standing {
         let held = self.held.as_ref().map(|(number, _)| *number);
         match &self.in_force[..] {
@@ -523,19 +519,18 @@ impl Conductor {
         }
     }
 
-    /// The faults in force, and those that are being applied or healed, in the order in which they
-    /// were ordered.
+    /// The faults that are active, or being injected or healed, in order of injection.
     pub fn in_force(&self) -> &[InForce] {
         &self.in_force
     }
 
-    /// The one with this number.
+    /// The active fault with this number.
     pub fn fault(&self, number: u64) -> Option<&InForce> {
         self.in_force.iter().find(|one| one.number == number)
     }
 }
 
-/// A time in nanoseconds. What is more than a run can last is for ever.
+/// Converts to nanoseconds. An overflowing duration becomes one that outlasts any run.
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX >> 2)
 }

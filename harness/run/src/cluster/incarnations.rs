@@ -1,4 +1,4 @@
-//! A node's lives: how each begins, what faults have every one of them bear, how it is ended.
+//! Starts and stops the incarnations of a node, and applies the active faults to each new one.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -12,18 +12,18 @@ use super::{Cluster, Setup, control, data, lock, spawn};
 use crate::error::End;
 use crate::{ProcessPlan, RunError, clock_skew, frames};
 
-/// How often it is looked whether a node that is waited for has stopped.
+/// How often to check that a starting node is still running.
 const GLANCE: Duration = Duration::from_millis(20);
 /// How long after its time limit the outcome of a setup command may arrive.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
-/// How long a process is waited for before it is looked whether anybody still wants to know.
+/// How long to wait for a process to exit before checking that its handle is still in use.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Tells when a process has ended that has no control channel to end with it.
+/// Signals the exit of a process that has no control channel of its own.
 fn ended(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
     let (tell, ends) = oneshot::channel();
     let process = Arc::downgrade(process);
-    // Whoever waits must not keep it alive, nor the runtime from ending.
+    // The waiting thread must not keep the process alive or block the runtime's shutdown.
     std::thread::spawn(move || {
         while let Some(process) = process.upgrade() {
             if !matches!(process.wait(LOOK), Ok(None)) {
@@ -100,7 +100,7 @@ impl Cluster {
         let stopped = process.pause().map_err(|e| e.to_string());
         let skewed = stopped.and_then(|()| clock_skew::apply_all(&*self.site, host, process.id(), &skews));
         let resumed = process.resume().map_err(|e| e.to_string());
-        // One that has ended already is heard of by its control channel.
+        // If the process has already exited, its control channel reports that.
         if let Err(trouble) = skewed.and(resumed) {
             tracing::warn!(host, "clocks not skewed at the start: {trouble}");
         }
@@ -111,15 +111,14 @@ impl Cluster {
         self.target.moved(node, &lock(&self.addresses)).is_some()
     }
 
-    /// Gives a node's host another address, and tells everybody who runs. Returns the old address
-    /// and the new one.
+    /// Gives a node's host a new address and notifies all running processes. Returns the old and the new address.
     pub(crate) fn renumber(&self, node: usize) -> Result<(Ipv4Addr, Ipv4Addr), RunError> {
         let new = self.site.renumber(&self.node_names[node])?;
         let mut addresses = lock(&self.addresses);
         let old = std::mem::replace(&mut addresses[node], new);
         let moved = self.target.moved(node, &addresses);
-        // A node that is being started holds its own lock and wants this one. It has either read the
-        // new address by the time that it is looked at, or can be told of it.
+        // A starting node holds its own lock and needs this one. By the time we lock that node, it has either read the
+        // new address or can be notified.
         drop(addresses);
         if let Some(moved) = moved {
             for (_, other) in self.nodes.iter().enumerate().filter(|(other, _)| *other != node) {
@@ -179,7 +178,7 @@ impl Cluster {
     /// Kills a node with SIGKILL and waits until it is gone.
     pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
         let mut state = lock(&self.nodes[node]);
-        // Who speaks for it must last as long as it does: a program whose input ends may have last words.
+        // The monitor must outlive the node: a program whose input closes may run its shutdown code.
         let _held = (state.control.take(), state.attendant.take());
         if let Some(process) = state.gone() {
             process.kill()?;
@@ -188,12 +187,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks a node to end, waits until it has, and tells how that went. One that takes too long is killed.
+    /// Stops a node gracefully, killing it after a timeout. Returns a description of the outcome.
     pub(crate) fn stop_node(&self, node: usize) -> Result<String, RunError> {
         let name = &self.node_names[node];
         let (process, stop, _held) = {
             let mut state = lock(&self.nodes[node]);
-            // Who speaks for it must last as long as it does.
+            // The monitor must outlive the node.
             let held = (state.control.take(), state.attendant.take());
             let Some(process) = state.gone() else { return Ok(format!("{name} was not running")) };
             self.conducting.down(node);
@@ -219,15 +218,15 @@ impl Cluster {
         lock(&self.nodes[node]).process.is_some()
     }
 
-    /// A fault comes into force of which a node may die, or goes. The death of a node is such a
-    /// fault's doing as long as one is in force: it stays dead until somebody starts it.
+    /// Registers or unregisters a fault that may kill the node. While one is active, an exit is attributed to it, and
+    /// the node stays down until it is explicitly restarted.
     pub(crate) fn set_mortal(&self, node: usize, mortal: bool) {
         let mut state = lock(&self.nodes[node]);
         if mortal {
             state.mortal += 1;
             return;
         }
-        // It may have died already, and the end of its control channel not been noticed.
+        // The node may have exited without the closed control channel being noticed yet.
         if state.process.as_ref().is_some_and(|process| process.state() == ProcessState::Gone) {
             state.gone();
             state.deaths += 1;
@@ -236,12 +235,12 @@ impl Cluster {
         state.mortal -= 1;
     }
 
-    /// How often a node has died of faults so far.
+    /// The number of exits attributed to faults so far.
     pub(crate) fn deaths(&self, node: usize) -> u64 {
         lock(&self.nodes[node]).deaths
     }
 
-    /// Limits what a node may have, in this life and those that follow, or lifts that limit.
+    /// Sets or removes a resource limit for the current and future incarnations of a node.
     pub(crate) fn set_limit(&self, node: usize, resource: Resource, limit: Option<u64>) -> Result<(), RunError> {
         let mut state = lock(&self.nodes[node]);
         match limit {
@@ -249,7 +248,7 @@ impl Cluster {
             None => state.limits.remove(&resource),
         };
         match &state.process {
-            // One that has just died needs no limits.
+            // A process that has just exited needs no limits.
             Some(process) if process.state() != ProcessState::Gone => Ok(process.set_limit(resource, limit)?),
             _ => Ok(()),
         }

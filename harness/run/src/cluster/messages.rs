@@ -1,4 +1,4 @@
-//! What processes say over their control channels, and what is kept of it.
+//! Handles and records the messages that processes send over their control channels.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -15,12 +15,12 @@ use crate::frames::Receiver;
 use crate::{NodeMessage, RunError};
 
 impl Cluster {
-    /// What the nodes last said of themselves; `None` for a node that is down or has said nothing.
+    /// The latest report of each node; `None` if the node is down or has not reported.
     pub(crate) fn reports(&self) -> Vec<Option<NodeReport>> {
         self.nodes.iter().map(|node| lock(node).report.clone()).collect()
     }
 
-    /// What is seen of the nodes.
+    /// The state of each node, for the fault scheduler.
     pub(crate) fn sight(&self) -> Vec<NodeSight> {
         let sight = |node: &Mutex<Node>| {
             let node = lock(node);
@@ -30,7 +30,7 @@ impl Cluster {
         self.nodes.iter().map(sight).collect()
     }
 
-    /// Keeps and records what a node says of itself.
+    /// Stores and records a node's report.
     fn heard(&self, node: usize, life: u64, report: NodeReport) {
         let mut state = lock(&self.nodes[node]);
         if state.life != life || state.process.is_none() {
@@ -43,7 +43,7 @@ impl Cluster {
             self.recorder.record(EventKind::Observation(report));
             return;
         };
-        // A checkpoint says nothing of the role; a status that only moved on is not worth a line.
+        // Checkpoints carry no role. A status that shows only progress is not recorded.
         let checkpoint = report.role.is_none();
         let changed = (&last.role, last.leads, last.term, &last.leader)
             != (&report.role, report.leads, report.term, &report.leader);
@@ -112,7 +112,7 @@ impl Cluster {
         self.recorder.record(EventKind::Fact(exit.to_fact()));
     }
 
-    /// Writes what each node last said of itself beside its log.
+    /// Writes each node's latest report next to its log.
     pub(crate) fn write_statuses(&self) -> io::Result<()> {
         for (name, report) in self.node_names.iter().zip(self.reports()) {
             let path = self.directory.join("nodes").join(name.as_str()).join("status.json");
@@ -123,8 +123,8 @@ impl Cluster {
     }
 }
 
-/// Hears out one life of a node. It is over when the channel ends, or as `ends` tells of one for which
-/// somebody else speaks.
+/// Handles the messages of one incarnation until its channel closes or, for a node with a monitor, until `exit_signal`
+/// fires.
 pub(super) async fn listen(
     cluster: Arc<Cluster>,
     node: usize,
@@ -194,7 +194,7 @@ async fn hear(cluster: &Arc<Cluster>, node: usize, life: u64, from: &mut Receive
     }
 }
 
-/// Passes on what a client host says.
+/// Forwards the frames of a client host.
 pub(super) async fn forward(name: Host, mut from: Receiver, to: mpsc::Sender<Vec<u8>>) {
     loop {
         match from.next().await {

@@ -1,11 +1,10 @@
-//! The processes of a run: nodes and client hosts, their control channels, and what is known of
-//! them.
+//! The processes of a run: nodes, client hosts, their control channels and their state.
 //!
-//! - [`lives`]: a node's lives, from its start to its death.
-//! - [`power`]: what shuts nodes off that nobody scheduled, and their repair.
-//! - [`heard`]: what nodes say of themselves.
+//! - [`incarnations`]: starting and stopping nodes.
+//! - [`unscheduled`]: fencing, unexpected exits and repair.
+//! - [`messages`]: messages from nodes.
 //!
-//! Locks are taken in this order: `power`, then one node, then one of `addresses`, the skews and the conductor.
+//! Lock order: `power`, then one node, then one of `addresses`, the skews and the fault scheduler.
 
 mod incarnations;
 mod messages;
@@ -32,7 +31,7 @@ use crate::frames::{self, Sender};
 use crate::scheduler::Conducting;
 use crate::{Ending, Plan, ProcessPlan, Recorder, RunError, Tampered, Target};
 
-/// How often disks are asked what they have done.
+/// How often disk counters are sampled.
 const SAMPLED: Duration = Duration::from_millis(250);
 
 /// The deployed target.
@@ -41,57 +40,57 @@ pub(crate) struct Cluster {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) recorder: Recorder,
     pub(crate) conducting: Conducting,
-    /// What faults have in force on clocks.
+    /// The active clock faults.
     pub(crate) skews: Skews,
     pub(crate) node_names: Vec<Host>,
     pub(crate) client_names: Vec<Host>,
     directory: PathBuf,
-    /// Of the nodes and then of the client hosts.
+    /// The addresses of the nodes, followed by those of the client hosts.
     addresses: Mutex<Vec<Ipv4Addr>>,
     nodes: Vec<Mutex<Node>>,
     clients: Vec<Mutex<ClientHost>>,
-    /// The nodes' disks, if the schedule does anything to them.
+    /// The nodes' disks; empty unless the run may inject disk faults.
     disks: Vec<Arc<dyn Disk>>,
     /// The durability model of all disks.
     pub(crate) disk_model: DiskModel,
     /// Whether a user, rather than a workload, decides what the nodes do.
     pub(crate) is_manual: bool,
-    /// Counts starts of nodes that have become ready.
+    /// For each node, the latest incarnation that became ready.
     ready: Vec<watch::Sender<u64>>,
     /// How long a node may take to become ready.
     pub(crate) patience: Duration,
-    /// Held while a node is shut off for another or started: of two nodes that fence each other
-    /// one must win, and the winner must hear of it before the loser may be back.
+    /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
+    /// notified before the loser restarts.
     power: Mutex<()>,
 }
 
 #[derive(Default)]
 struct Node {
     process: Option<Arc<dyn Process>>,
-    /// Who speaks for it, if it doesn't itself.
+    /// The monitor that reports for the node, if the node has no control channel itself.
     attendant: Option<Arc<dyn Process>>,
     control: Option<Sender>,
-    /// How it is asked to end.
+    /// How to stop the node gracefully.
     stop: Ending,
-    /// Which start this is.
+    /// The number of starts so far.
     life: u64,
-    /// The last thing it said of itself.
+    /// The node's latest report.
     report: Option<NodeReport>,
     /// How far the setup commands of this incarnation have come.
     setup: Setup,
-    /// How many calls its disk had failed when it was started.
+    /// The disk's count of failed calls when this incarnation started.
     failed_before: u64,
-    /// How many faults are in force of which it may die.
+    /// The number of active faults that may kill the node.
     mortal: usize,
-    /// How often it has died of such faults.
+    /// The number of exits attributed to such faults.
     deaths: u64,
-    /// Limits in force, which every life has.
+    /// The active resource limits, applied to every incarnation.
     limits: BTreeMap<Resource, u64>,
-    /// For how much of the time every life may run.
+    /// The active CPU throttle, applied to every incarnation.
     slowness: Option<Slowness>,
-    /// It stands still, and so does whoever is started meanwhile.
+    /// Whether the node is paused. An incarnation that starts meanwhile is paused too.
     paused: bool,
-    /// What has every life harm its messages, as it was told last, and what it says of that.
+    /// The latest command to tamper with messages, sent to every incarnation.
     tamper: Option<Vec<u8>>,
     tamper_orders: u64,
     tampered: Tampered,
@@ -110,17 +109,17 @@ enum Setup {
 }
 
 impl Node {
-    /// Whether incarnation `life` is the current one and has not been stopped.
+    /// Whether `incarnation` is the current one and has not been stopped.
     fn is_running(&self, life: u64) -> bool {
         self.life == life && self.process.is_some()
     }
 
-    /// Its process is no more: nobody speaks for it, and what it said of itself is void.
+    /// Takes the process and clears the state of its incarnation.
     fn gone(&mut self) -> Option<Arc<dyn Process>> {
         self.control = None;
         self.report = None;
         self.setup = Setup::Pending;
-        // Ends when nobody holds it any more.
+        // Dropping the last handle stops the monitor.
         self.attendant = None;
         self.process.take()
     }
@@ -136,7 +135,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Cluster {
-    /// Starts every process of the target on hosts that are there already.
+    /// Starts every process of the target on existing hosts.
     pub(crate) fn start(
         site: Box<dyn Site>,
         target: Arc<dyn Target>,
@@ -149,7 +148,7 @@ impl Cluster {
         for name in plan.course.nodes.iter().chain(&plan.course.clients) {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
-        // By hand anything may be done to them, where that can be had.
+        // An interactive run may inject any disk fault, if the backend supports them.
         let wanted = plan.hand.is_some() && site.disks().is_ok();
         let disks: Vec<Arc<dyn Disk>> = match wanted || plan.harms_disks() {
             true => {
@@ -209,13 +208,13 @@ impl Cluster {
         self.with_process(host, |process| match (process, paused) {
             (Some(process), true) => process.pause().map_err(RunError::from),
             (Some(process), false) => process.resume().map_err(RunError::from),
-            // Shut off at this very moment, which the evidence will tell; or killed while it was
-            // paused: nothing to resume.
+            // The node was either fenced just now, which the evidence will show, or killed while paused, so there is
+            // nothing to resume.
             (None, _) => Ok(()),
         })
     }
 
-    /// Where a client host keeps its log.
+    /// The log path of a client host.
     pub(crate) fn client_log(&self, client: usize) -> PathBuf {
         let name = self.client_names.get(client).map(Host::as_str).unwrap_or_default();
         self.directory.join("clients").join(name).join("log")
@@ -230,23 +229,22 @@ impl Cluster {
         Some(lock(&self.clients[client]).process.clone())
     }
 
-    /// By what the site knows a host's process, if it has one.
+    /// The site's ID for a host's process, if it has one.
     pub(crate) fn process_id(&self, host: &str) -> Option<ProcessId> {
         self.process(host).map(|process| process.id())
     }
 
-    /// Lets a host run for a share of the time only, in this life and those that follow, or lets it
-    /// run freely.
+    /// Sets or removes the CPU throttle for the current and future incarnations on a host.
     pub(crate) fn set_slowness(&self, host: &str, slowness: Option<Slowness>) -> Result<(), RunError> {
         if let Some(node) = self.node_index(host) {
             lock(&self.nodes[node]).slowness = slowness;
         }
-        // It may take a while, in which others may look at the host.
+        // This can be slow, so the host's lock is not held.
         self.process(host).map_or(Ok(()), |process| Ok(process.slow(slowness)?))
     }
 
-    /// Has a node harm its messages, in this life and those that follow, and returns the number of that order. Nothing if
-    /// it can't.
+    /// Makes the current and future incarnations of a node tamper with their messages. Returns the command's sequence
+    /// number, or `None` if the target does not support tampering.
     pub(crate) fn tamper(&self, node: usize, harms: &[HostHarm], seed: Seed) -> Option<u64> {
         let mut state = lock(&self.nodes[node]);
         let order = state.tamper_orders + 1;
@@ -259,7 +257,7 @@ impl Cluster {
         Some(order)
     }
 
-    /// What a node has said that it did to its messages.
+    /// The tampering statistics that a node last reported.
     pub(crate) fn tampered(&self, node: usize) -> Tampered {
         lock(&self.nodes[node]).tampered
     }
@@ -269,7 +267,7 @@ impl Cluster {
         self.with_process(host, |process| process.map_or(ProcessState::Gone, |process| process.state()))
     }
 
-    /// Does something to a host's process, if it has one, which nobody takes from it meanwhile.
+    /// Calls `f` with a host's process, if any, under the host's lock.
     pub(crate) fn with_process<R>(&self, host: &str, f: impl FnOnce(Option<&dyn Process>) -> R) -> R {
         if let Some(node) = self.node_index(host) {
             return f(lock(&self.nodes[node]).process.as_deref());
@@ -280,12 +278,12 @@ impl Cluster {
         }
     }
 
-    /// The number of a node.
+    /// The index of a node.
     pub(crate) fn node_index(&self, host: &str) -> Option<usize> {
         self.node_names.iter().position(|name| name == host)
     }
 
-    /// Hands a frame to a client host.
+    /// Sends a frame to a client host.
     pub(crate) fn tell_client(&self, client: usize, frame: Vec<u8>) {
         lock(&self.clients[client]).control.send(frame);
     }
@@ -298,13 +296,13 @@ impl Cluster {
         (nodes, clients)
     }
 
-    /// A node's disk, if the schedule does anything to disks.
+    /// A node's disk, if the run may inject disk faults.
     pub(crate) fn disk(&self, node: usize) -> Option<&Arc<dyn Disk>> {
         self.disks.get(node)
     }
 
-    /// Records again and again how many syncs the nodes' disks have served, until it is dropped. Without disks
-    /// that count there is nothing to record.
+    /// Periodically records the sync count of each disk, until the future is dropped. Returns at once if no disks are
+    /// mounted.
     pub(crate) async fn sample_disks(self: Arc<Self>) {
         while !self.disks.is_empty() {
             for (host, disk) in self.node_names.iter().zip(&self.disks) {
@@ -315,7 +313,7 @@ impl Cluster {
         }
     }
 
-    /// Makes the nodes' data directories plain ones again. No node may run any more.
+    /// Unmounts the data directories. All nodes must have stopped.
     fn unmount(&self) {
         for disk in &self.disks {
             if let Err(e) = disk.unmount() {
@@ -324,7 +322,7 @@ impl Cluster {
         }
     }
 
-    /// Ends every process, and lets go of the disks.
+    /// Kills every process and unmounts the disks.
     pub(crate) fn stop(&self) -> Result<(), RunError> {
         for node in 0..self.nodes.len() {
             self.kill_node(node)?;
@@ -337,12 +335,12 @@ impl Cluster {
     }
 }
 
-/// Where a node keeps its data.
+/// The data directory of a node.
 fn data(directory: &Path, name: &Host) -> PathBuf {
     directory.join("nodes").join(name.as_str()).join("data")
 }
 
-/// Starts a process, with a control channel unless somebody else speaks for it.
+/// Starts a process, with a control channel unless it has a monitor.
 fn spawn(
     site: &dyn Site,
     host: &str,

@@ -1,5 +1,5 @@
-//! What nobody scheduled: a node that another one had shut off, or that died by itself. Each is on
-//! record as a fault, and ends with the node's repair.
+//! Unscheduled outages: a node was fenced by another node or exited by itself. Each is recorded as a fault that ends
+//! when the node is repaired.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ impl Cluster {
         let Some(fault) = self.conducting.lock().down_by(node) else { return Ok(()) };
         self.start_node(node)?;
         let serves = self.wait_ready(node, within).await.map_err(|e| e.to_string());
-        // It may have ended once more meanwhile, which is another fault.
+        // The node may have exited again meanwhile, which is a separate fault.
         self.conducting.tell(|conductor, _| match conductor.down_by(node) == Some(fault) {
             true => conductor.runs(node, serves),
             false => Vec::new(),
@@ -24,11 +24,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// A life of a node is ready. If the node had been shut off, that is over, whoever has started it.
+    /// Handles an incarnation becoming ready. This ends the node's unscheduled outage, regardless of what restarted it.
     pub(super) fn is_back(&self, node: usize, life: u64) {
         let state = lock(&self.nodes[node]);
         if state.life == life && state.process.is_some() {
-            // One that has halted is ready on a broken disk, too, until it uses it.
+            // A halted node becomes ready even on a broken disk, until it uses the disk.
             self.conducting.tell(|conductor, _| match conductor.is_halted(node) {
                 true => Vec::new(),
                 false => conductor.runs(node, Ok(())),
@@ -36,8 +36,7 @@ impl Cluster {
         }
     }
 
-    /// A node asked for another one to be shut off: pulls the plug and tells it so, unless the
-    /// conductor has reasons not to.
+    /// Handles a fencing request: kills the victim and notifies the requester, unless the request is stale or invalid.
     pub(super) fn fence(&self, asker: usize, life: u64, victim: usize) -> Result<(), RunError> {
         let _power = lock(&self.power);
         let lives = {
@@ -64,7 +63,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A node's control channel has ended. If that life was not ended by us, the node died.
+    /// Handles a closed control channel. Unless the harness stopped that incarnation, the node died.
     pub(super) fn lost(&self, node: usize, life: u64) {
         let mut state = lock(&self.nodes[node]);
         if state.life != life || state.process.is_none() {
@@ -94,13 +93,12 @@ impl Cluster {
             None if self.target.may_end() => Departure::Halt(format!("{name} {how}; see {}", log.display())),
             None => Departure::Exit(format!("{name} {how}, and nobody asked it to; see {}", log.display())),
         };
-        // Before anybody else can see that it is down.
+        // Record the exit before other threads can see that the node is down.
         self.conducting.tell(|conductor, now| conductor.left(node, left, now));
         drop(state);
     }
 
-    /// What is wrong with a node's disk, if it has failed more calls than so many, or is damaged: a
-    /// good reason for the node to stop.
+    /// Describes a disk problem that justifies the node's exit: damage, or more than `before` failed calls.
     pub(super) fn broken_disk(&self, node: usize, before: u64) -> Option<String> {
         let disk = self.disk(node)?;
         let failed = disk.counters().failed().saturating_sub(before);
@@ -118,10 +116,10 @@ impl Cluster {
         state.process.is_none() && self.conducting.lock().is_halted(node)
     }
 
-    /// Why a node has no process that no fault holds down, if that is on record as the doing of something else: of a
-    /// node, of its disk, of a limit. An end that nobody asked for is no such reason.
+    /// The recorded reason why a node is down although no fault keeps it down: fencing, its disk or a resource limit.
+    /// An unexpected exit does not count.
     pub(crate) fn why_down(&self, node: usize) -> Option<&'static str> {
-        // A fence that is under way has taken the process, and is not on record yet.
+        // Fencing in progress has taken the process but is not recorded yet.
         let _power = lock(&self.power);
         let state = lock(&self.nodes[node]);
         let conductor = self.conducting.lock();

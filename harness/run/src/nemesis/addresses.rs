@@ -1,5 +1,4 @@
-//! Nodes that come back under another address: killed, moved at the heal, and looked for at both
-//! addresses.
+//! Address changes: a node is killed, renumbered when the fault heals, and probed at both addresses.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -12,11 +11,11 @@ use super::links::LONGER_WAITS;
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 
-/// An address that says nothing for so long is dead.
+/// An address that does not reply within this time counts as dead.
 const SILENCE: Duration = Duration::from_millis(150);
 
 impl Nemesis {
-    /// Whether the nodes can be told of each other's new addresses.
+    /// Whether the nodes can be notified of each other's new addresses.
     pub(super) fn can_move(&self, resolved: &Resolved) -> bool {
         resolved.hosts.iter().all(|host| self.cluster.node_index(host).is_some_and(|node| self.cluster.can_move(node)))
     }
@@ -35,7 +34,7 @@ impl Nemesis {
         self.mend_processes(resolved, HostHarm::Kill, force).await
     }
 
-    /// Whether the nodes are gone, or back at their new addresses and nowhere else.
+    /// Verifies that the nodes are down or, after the heal, reachable only at their new addresses.
     pub(super) async fn measure_moves(
         self: &Arc<Self>,
         in_force: &InForce,
@@ -54,8 +53,8 @@ impl Nemesis {
         Ok(found)
     }
 
-    /// Who can tell where a host is: another, over links that nothing harms. If other faults hide it
-    /// from all, its own word must do.
+    /// Picks another host with fault-free links to probe `host` from. Falls back to `host` itself if other faults
+    /// isolate it.
     fn witness(&self, host: &Host, force: &super::Force) -> Host {
         let mut others = self.cluster.node_names.iter().chain(&self.cluster.client_names);
         others.find(|other| *other != host && force.links.is_open_between(host, other)).unwrap_or(host).clone()

@@ -15,15 +15,15 @@ use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 use crate::clock_skew::{self, Hand, Skew};
 
-/// Within this time a process must have asked for a skewed clock, and a strobe have flipped.
+/// Within this time a process must read the skewed clock, and a strobe must flip.
 const WATCHED: Duration = Duration::from_millis(700);
-/// After so long a process that has ended is looked for again.
+/// The delay before looking for a new process after one has exited.
 const AGAIN: Duration = Duration::from_millis(5);
 /// Rates are measured over at least this long, in nanoseconds.
 const SPAN: i64 = 30_000_000;
-/// How far a rate may be from what it should be, in parts per million.
+/// The tolerance for rates, in parts per million.
 const TOLERATED_PPM: f64 = 50.0;
-/// How far an offset may be from what it should be, in nanoseconds.
+/// The tolerance for offsets, in nanoseconds.
 const TOLERATED: f64 = 1e6;
 
 impl Nemesis {
@@ -79,14 +79,14 @@ impl Nemesis {
                 })
             };
             if let Err(trouble) = blocking(healing).await? {
-                // The measurement that follows tells what became of it.
+                // The following measurement reports the resulting state.
                 tracing::warn!(%host, "clocks not healed: {trouble}");
             }
         }
         Ok(())
     }
 
-    /// What is wrong with clocks that a fault is about to skew.
+    /// Lists problems with the clocks that a fault is about to skew.
     pub(super) async fn wrong_clocks(self: &Arc<Self>, resolved: &Resolved, clocks: Clocks) -> Vec<String> {
         let mut found = Found::default();
         for host in &resolved.hosts {
@@ -95,7 +95,7 @@ impl Nemesis {
         found.wrong
     }
 
-    /// What processes are told, against what is claimed.
+    /// Compares the time that processes see with the expected skew.
     pub(super) async fn measure_clocks(
         self: &Arc<Self>,
         in_force: &InForce,
@@ -110,7 +110,7 @@ impl Nemesis {
         found
     }
 
-    /// Measures one host's clocks: with `changed` just after a change, else while nothing happens.
+    /// Measures one host's clocks, either just after the change `changed` or in a steady state.
     async fn measure_clocks_of(
         self: &Arc<Self>,
         host: &Host,
@@ -124,7 +124,7 @@ impl Nemesis {
         if let Some(trouble) = trouble {
             return found.wrong.push(format!("{host}: {trouble}"));
         }
-        // One that stands still asks for nothing, and nobody gets past the clocks of a machine.
+        // A paused process reads no clock, and machine-wide clocks can't be bypassed.
         let asks =
             changed.is_some() && state != ProcessState::Stopped && !clock_skew::of_machine(&*self.cluster.site, host);
         let hands = Hand::of(clocks);
@@ -138,7 +138,7 @@ impl Nemesis {
         let enough: Vec<Enough> = hands.iter().zip(&strobes).map(of).collect();
         let seen = match self.watched(host, &enough).await {
             Ok(Some(seen)) => seen,
-            // There is nothing to heal then.
+            // Without a process there is nothing to heal.
             Ok(None) if changed.is_none() => return found.seen.push(format!("{host} has no process")),
             Ok(None) => return found.wrong.push(format!("{host} has no process")),
             Err(words) => return found.wrong.push(format!("{host}: {words}")),
@@ -177,8 +177,8 @@ impl Nemesis {
         Ok(blocking(move || cluster.site.clocks()?.verify(&host)).await??)
     }
 
-    /// Watches a host's process until `enough` has been seen. If it ends meanwhile, the next one is
-    /// watched, if there is one in time; one whose program is still being loaded is tried again.
+    /// Watches a host's process until the thresholds in `enough` are met. If the process exits, watches its successor
+    /// if that starts in time. Retries while the program is still loading.
     async fn watched(&self, host: &Host, enough: &[Enough]) -> Result<Option<Watch>, String> {
         let deadline = Instant::now() + WATCHED;
         loop {
@@ -206,14 +206,14 @@ impl Nemesis {
     }
 }
 
-/// What was seen of one clock.
+/// The measurement of one clock.
 struct Measured<'a> {
     host: &'a Host,
     hand: Hand,
     seen: &'a Watch,
-    /// By how much it should strobe.
+    /// The expected strobe amplitude.
     strobe: Option<i64>,
-    /// How fast it should run.
+    /// The expected drift.
     ppm: f64,
 }
 
@@ -223,7 +223,7 @@ impl Measured<'_> {
         format!("the {} clock of {}", self.hand.name(), self.host)
     }
 
-    /// What is wrong with its rate and its flips, and whether it is true if nothing is `touched`.
+    /// Lists deviations in rate and strobe amplitude, and any offset of a clock that is not `skewed`.
     fn wrong(&self, touched: bool) -> Vec<String> {
         let clock = self.hand.clock();
         let ((least, most), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
@@ -240,7 +240,7 @@ impl Measured<'_> {
                     milliseconds(by)
                 ));
             }
-            // Flips are no rate.
+            // A strobing clock has no meaningful rate.
             Some(_) => {}
             None if (ppm - self.ppm).abs() > TOLERATED_PPM => {
                 wrong.push(format!("{} {}, but should run {:+.1} ppm fast", self.name(), runs(ppm), self.ppm));
@@ -250,12 +250,12 @@ impl Measured<'_> {
         wrong
     }
 
-    /// What is wrong with where it jumped to, from how far ahead it was at a time.
+    /// Checks that the clock jumped by `by`, given its offset `ahead` at time `at`.
     fn wrong_jump(&self, by: i64, ahead: i64, at: i64) -> Option<String> {
         let first = self.seen.first.of(self.hand.clock());
         let gained = self.ppm / 1e6 * (first.at_ns - at) as f64;
         let moved = (first.ahead_ns - ahead) as f64;
-        // What it had gained between that time and the change, it had gained at another rate.
+        // Between `at` and the change, the clock drifted at a different rate.
         let slack = self.tolerated() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
         let off = moved - by as f64;
         (off.abs() > slack).then(|| {
@@ -298,7 +298,7 @@ impl Measured<'_> {
             figures.insert(format_smolstr!("{}_{}_{what}", self.host, self.hand.name()), value);
         };
         put("ahead_ms", self.seen.last.of(clock).ahead_ns as f64 / 1e6);
-        // Flips are no rate.
+        // A strobing clock has no meaningful rate.
         if self.strobe.is_none() {
             put("ppm", self.seen.ppm(clock));
         }
@@ -306,12 +306,12 @@ impl Measured<'_> {
     }
 }
 
-/// How far a clock is off, in words.
+/// Describes a clock's offset.
 fn off(ahead: i64) -> String {
     format!("{} {}", milliseconds(ahead.abs()), if ahead < 0 { "behind" } else { "ahead" })
 }
 
-/// How a clock runs, in words.
+/// Describes a clock's rate.
 fn runs(ppm: f64) -> String {
     match ppm {
         _ if ppm <= -1e6 + TOLERATED_PPM => "stands still".into(),

@@ -1,5 +1,4 @@
-//! A crash loop: a node is killed and started again and again, each time shortly after it was
-//! started, so that some kills hit it while it starts up.
+//! Crash loops: a node is repeatedly killed shortly after it starts, so that some kills hit it during startup.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,16 +15,16 @@ use super::blocking;
 use crate::RunError;
 use crate::cluster::Cluster;
 
-/// How long the first life may take to end before the loop is not believed to loop.
+/// The loop fails verification unless the first incarnation ends within this time.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What the loop and its owner share.
+/// State shared between the loop and its owner.
 #[derive(Default)]
 struct Shared {
     over: watch::Sender<bool>,
-    /// Lives that were ended, each seen gone.
+    /// The number of incarnations that were killed and confirmed gone.
     ended: AtomicU64,
-    /// Whether another fault holds the node down; held while it is started.
+    /// The number of other faults that keep the node down. Locked while the node starts.
     held: Mutex<usize>,
 }
 
@@ -36,8 +35,8 @@ pub(super) struct Lives {
 }
 
 impl Lives {
-    /// Begins: the first life ends at once, and the conductor says when the next does. `held` is how
-    /// many other faults hold the node down.
+    /// Starts the loop. The first kill is immediate, and the fault scheduler times the later ones. `held` is the number
+    /// of other faults that keep the node down.
     pub(super) fn start(cluster: Arc<Cluster>, fault: u64, host: Host, node: usize, held: usize) -> Lives {
         let shared = Arc::new(Shared { held: Mutex::new(held), ..Shared::default() });
         let theirs = shared.clone();
@@ -53,12 +52,12 @@ impl Lives {
         Lives { shared, task }
     }
 
-    /// How many lives were ended so far.
+    /// The number of kills so far.
     pub(super) fn ended(&self) -> u64 {
         self.shared.ended.load(Ordering::Relaxed)
     }
 
-    /// Waits until the first life was ended, with a bound; returns how many were.
+    /// Waits for the first kill, with a timeout. Returns the number of kills.
     pub(super) async fn begun(&self) -> u64 {
         let deadline = Instant::now() + PATIENCE;
         while self.ended() == 0 && Instant::now() < deadline && !self.task.is_finished() {
@@ -67,13 +66,13 @@ impl Lives {
         self.ended()
     }
 
-    /// Another fault holds the node down, or does no longer; it is not started meanwhile.
+    /// Registers or unregisters another fault that keeps the node down and so prevents restarts.
     pub(super) fn hold(&self, down: bool) {
         let mut held = self.shared.held.lock().unwrap_or_else(PoisonError::into_inner);
         *held = if down { *held + 1 } else { held.saturating_sub(1) };
     }
 
-    /// Ends the loop, whatever becomes of the node; returns how many lives were ended.
+    /// Stops the loop, leaving the node up or down. Returns the number of kills.
     pub(super) async fn stop(self) -> Result<u64, RunError> {
         self.shared.over.send_replace(true);
         let ended = self.task.await;
@@ -82,7 +81,7 @@ impl Lives {
     }
 }
 
-/// Ends a life, and begins another.
+/// Kills the node and restarts it.
 async fn strike(cluster: &Arc<Cluster>, host: &Host, node: usize, shared: &Shared) -> Result<(), RunError> {
     let alive = cluster.is_up(node);
     let victim = cluster.clone();
@@ -94,8 +93,8 @@ async fn strike(cluster: &Arc<Cluster>, host: &Host, node: usize, shared: &Share
     if *held == 0 && !*shared.over.borrow() { cluster.start_node(node) } else { Ok(()) }
 }
 
-/// Waits until the conductor has the fault strike again; false if it doesn't any more. Not by the
-/// nemesis' own clock: that stands still while another fault is measured.
+/// Waits until the next kill is due. Returns false if the fault has ended. Uses its own timer, because the nemesis is
+/// blocked while it verifies another fault.
 async fn next(cluster: &Cluster, fault: u64, node: usize, over: &mut watch::Receiver<bool>) -> bool {
     let conducting = &cluster.conducting;
     let waits = conducting.ask(|conductor, now| conductor.struck(fault, node, now));

@@ -1,5 +1,4 @@
-//! Faults of disks: what is wrong with the file systems under the nodes' data directories, and what
-//! system calls show of it.
+//! Injects faults into the file systems under the nodes' data directories, and verifies them with system calls.
 
 mod usage;
 
@@ -19,33 +18,32 @@ use tokio::time::Instant;
 use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 
-/// How often a measurement that contradicts the claim is repeated before it is believed: on a
-/// busy machine a call may take long.
+/// How many times to try a measurement before accepting that it failed. Calls can be slow on a busy machine.
 const ATTEMPTS: usize = 4;
-/// A node that stopped because of its disk is looked for this often.
+/// How often to poll a node that halted because of its disk.
 const GLANCE: Duration = Duration::from_millis(20);
 
-/// What is in force on disks.
+/// The state of the active disk faults.
 #[derive(Default)]
 pub(super) struct Force {
-    /// What each node's disk does, by the faults' numbers.
+    /// The active faults of each node's disk, with their numbers.
     harms: BTreeMap<Host, Vec<(u64, DiskHarm)>>,
     /// The bits that each fault has flipped.
     flips: BTreeMap<(u64, Host), Flip>,
-    /// What each fault's power loss took.
+    /// The data that each power loss destroyed.
     losses: BTreeMap<(u64, Host), LossReport>,
-    /// The power losses that have switched a machine off: what they took shows only when it is back.
+    /// Power losses that switched a machine off. Their effect is visible only after the reboot.
     off: BTreeSet<(u64, Host)>,
-    /// What was synced right before the latest power loss.
+    /// The probe data synced just before the latest power loss.
     planted: BTreeMap<Host, Vec<u8>>,
-    /// What had happened on a disk before a fault.
+    /// The disk counters before each fault.
     before: BTreeMap<(u64, Host), Counters>,
     /// The modifications of all disks when the workload started.
     at_start: u64,
 }
 
 impl Force {
-    /// What is claimed to be wrong with a node's disk.
+    /// The combined conditions that a node's disk should have.
     fn conditions(&self, host: &Host) -> Conditions {
         let mut all = Conditions::default();
         for (_, harm) in self.harms.get(host).into_iter().flatten() {
@@ -55,7 +53,7 @@ impl Force {
                 DiskHarm::ReadOnly => all.read_only = true,
                 DiskHarm::ReadError => all.read_error = true,
                 DiskHarm::SyncFails => all.syncs = Syncs::Fail,
-                // A sync that fails says so, whatever else is wrong.
+                // Failing syncs take precedence over lying ones.
                 DiskHarm::SyncLies if all.syncs != Syncs::Fail => all.syncs = Syncs::Lie,
                 DiskHarm::SyncLies | DiskHarm::BitFlip => {}
             }
@@ -154,7 +152,7 @@ impl Nemesis {
         disks.filter(|disk| disk.is_off()).collect()
     }
 
-    /// What is decided about one fault's deed to one disk.
+    /// The seed for one fault's random decisions on one disk.
     fn seed_of(&self, what: &str, number: u64, host: &Host) -> Seed {
         let node = self.cluster.node_index(host).unwrap_or_default() as u64;
         Seed(self.seed.derive(what).decide(&[number, node]).bits())
@@ -187,7 +185,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// What is wrong with disks that a fault is about to hit.
+    /// Lists problems with the disks that a fault is about to affect.
     pub(super) async fn wrong_disks(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -204,7 +202,7 @@ impl Nemesis {
         Ok(wrong)
     }
 
-    /// Measures what a stage of a fault claims of its disks, and of the nodes that use them.
+    /// Verifies one stage of a fault on its disks and the nodes that use them.
     pub(super) async fn measure_disks(
         self: &Arc<Self>,
         in_force: &InForce,
@@ -225,7 +223,7 @@ impl Nemesis {
             let was_off = force.disks.off.contains(&key);
             let claim = match (harm, stage, was_off) {
                 (HostHarm::PowerLoss { .. }, Stage::Start, true) => Ok(format!("{host}: its machine is off")),
-                // As soon as it can be seen, and only then: the probes of other faults write over it.
+                // Measure at the first opportunity only, because probes of other faults overwrite the data.
                 (HostHarm::PowerLoss { .. }, Stage::Start, false) | (HostHarm::PowerLoss { .. }, Stage::End, true) => {
                     self.measure_loss(&key, force).await?
                 }
@@ -268,7 +266,7 @@ impl Nemesis {
         Ok(found)
     }
 
-    /// After a power loss what had been synced is there, and what had not is not.
+    /// Verifies that synced data survived a power loss and unsynced data did not.
     async fn measure_loss(&self, key: &(u64, Host), force: &super::Force) -> Result<Result<String, String>, RunError> {
         let host = &key.1;
         let Some(planted) = force.disks.planted.get(host).cloned() else {
@@ -283,14 +281,14 @@ impl Nemesis {
                 "{host}: what was synced is there and what was not is gone ({} bytes lost{torn})",
                 loss.bytes
             )),
-            // Another fault lies over this one: then the read proves nothing against it.
+            // An overlapping read-error fault explains the failed read.
             Err(_) if force.disks.conditions(host).read_error => Ok(format!("{host}: {} bytes lost{torn}", loss.bytes)),
             Ok(_) => Err(format!("{host}: what was not synced is still there")),
             Err(error) => Err(format!("{host}: what was synced can't be read: {error}")),
         })
     }
 
-    /// The flipped byte, as programs read it.
+    /// Verifies that programs read the flipped byte.
     async fn measure_flip(&self, key: &(u64, Host), force: &super::Force) -> Result<Result<String, String>, RunError> {
         let host = &key.1;
         let Some(flip) = force.disks.flips.get(key).cloned() else {
@@ -310,8 +308,8 @@ impl Nemesis {
         })
     }
 
-    /// What a disk does, against all that is claimed to be wrong with it. After a fault that made it
-    /// slow was healed, it must also be faster than that.
+    /// Compares a disk's behaviour with its expected conditions. After a delay was `healed`, the disk must also be
+    /// faster than that delay.
     async fn probe_disk(
         &self,
         host: &Host,
@@ -332,8 +330,7 @@ impl Nemesis {
         Ok(result.map(named).map_err(named))
     }
 
-    /// Starts a node again that stopped because of its disk, and waits until it answers; unless
-    /// something else keeps it away.
+    /// Restarts a node that halted because of its disk and waits until it is ready, unless another fault keeps it down.
     async fn is_served(
         self: &Arc<Self>,
         host: &Host,
@@ -345,7 +342,7 @@ impl Nemesis {
             return Ok(Ok(format!("{host} is not free yet")));
         }
         loop {
-            // It may hear of the last failed call only now.
+            // The node may react to the last failed call only now.
             if self.cluster.is_halted(node) {
                 self.cluster.repair_node(node, self.cluster.patience).await?;
             }
@@ -364,7 +361,8 @@ impl Nemesis {
     }
 }
 
-/// What it shows, in words, if it is what these conditions make of a disk; and else what is not.
+/// Compares probe results with the expected conditions. Describes the results if they match, and the mismatches
+/// otherwise.
 fn against(answered: &Calls, claimed: &Conditions, healed: Option<Duration>) -> Result<String, String> {
     let Conditions { slow, full, read_only, read_error, syncs } = *claimed;
     let slow = slow.min(MAX_PROBE_DELAY);

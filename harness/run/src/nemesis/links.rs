@@ -1,10 +1,9 @@
-//! Faults of links: the rules that they amount to, and probes that show them.
+//! Translates link faults into rules and verifies them with probes.
 //!
-//! Three things are looked at. Small probes over all links tell those that are cut from those that
-//! are open, and how long a frame takes. Volleys of numbered datagrams over a fault's own links show
-//! what becomes of many ([`evidence`]). TCP connections made before show that they are reset. What
-//! another fault hides (nothing is lost on a link that is cut) can't be
-//! measured; then it must be the word of whoever carries the frames that the rule is there.
+//! There are three measurements. Small probes on all links distinguish cut links from open ones and measure latency.
+//! Bursts of numbered datagrams on a fault's own links give statistics ([`evidence`]). TCP connections opened
+//! beforehand show resets. A fault that another one masks, such as loss on a cut link, can't be measured, so we only
+//! check that the backend reports its rule.
 
 mod evidence;
 
@@ -20,29 +19,29 @@ use super::{Found, InForce, Nemesis, blocking};
 use crate::RunError;
 use evidence::{SILENCE, harmed, is_hidden, judge, passes_probes, quickest, rule_of, shots, slowest};
 
-/// A measurement that contradicts the claim is repeated before it is believed, and each attempt waits
-/// so much longer than the first: on a busy machine a probe may be late, and the next one too.
+/// The extra wait for each attempt at a measurement. Failed measurements are retried, because on a busy machine several
+/// probes in a row may be late.
 pub(super) const LONGER_WAITS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
-/// So many links get volleys or connections; of more, as many evenly spread ones.
+/// The maximum number of links tested with bursts or connections. Larger sets are sampled evenly.
 const LOOKED_AT: usize = 24;
 
-/// What is in force on links.
+/// The state of the active link faults.
 #[derive(Default)]
 pub(super) struct Force {
     harms: BTreeMap<Link, Vec<LinkHarm>>,
-    /// Made before connections are reset, to see it happen.
+    /// Connections opened before a reset fault, to observe the reset.
     connections: Mutex<Vec<Box<dyn Connection>>>,
 }
 
 impl Force {
-    /// What the link should be doing.
+    /// The combined rule that the link should have.
     fn rule(&self, link: &Link) -> Rule {
         let harms = self.harms.get(link).into_iter().flatten();
         harms.map(rule_of).fold(Rule::OPEN, Rule::and)
     }
 
-    /// Whether nothing harms the way between two hosts, there or back.
+    /// Whether both directions between two hosts are free of faults.
     pub(super) fn is_open_between(&self, a: &Host, b: &Host) -> bool {
         [(a, b), (b, a)].into_iter().all(|(from, to)| self.rule(&(from.clone(), to.clone())).is_open())
     }
@@ -98,33 +97,33 @@ impl Nemesis {
         Ok(self.cluster.site.links().map_err(duress_deploy_api::Error::from)?)
     }
 
-    /// Makes links do what is in force on them, all at the same moment.
+    /// Atomically installs the current rules of the changed links.
     async fn set_rules(self: &Arc<Self>, force: &Force, changed: &BTreeSet<Link>) -> Result<(), RunError> {
         let rules: Vec<_> = changed.iter().map(|link| (link.clone(), force.rule(link))).collect();
         let nemesis = self.clone();
         blocking(move || Ok(nemesis.links()?.set(&rules)?)).await?
     }
 
-    /// What the site says of these links.
+    /// Reads the rules and counters of these links from the site.
     async fn look(self: &Arc<Self>, links: &BTreeSet<Link>) -> Result<Vec<(Rule, Counters)>, RunError> {
         let (nemesis, links) = (self.clone(), links.iter().cloned().collect::<Vec<_>>());
         blocking(move || Ok(nemesis.links()?.look(&links)?)).await?
     }
 
-    /// Frames of a fault's links so far that were harmed in its way; none for a fault of hosts.
+    /// The number of frames on a fault's links that this kind of fault has affected so far; 0 for a host fault.
     pub(super) async fn harmed_frames(self: &Arc<Self>, resolved: &Resolved) -> Result<u64, RunError> {
         let Effect::Links(harm) = resolved.effect else { return Ok(0) };
         let seen = self.look(&resolved.links).await?;
         Ok(seen.iter().map(|(_, counters)| harmed(&harm, counters)).sum())
     }
 
-    /// What is wrong with any link.
+    /// Probes all links and lists those that don't behave as expected.
     pub(super) async fn wrong_links(self: &Arc<Self>, force: &super::Force) -> Result<Vec<String>, RunError> {
         Ok(self.probe(&force.links).await?.wrong)
     }
 
-    /// What is wrong with the links of a fault that is to be applied, or has been healed: those that
-    /// nothing else harms must carry every datagram once, whole and in order.
+    /// Lists problems on a fault's links before injection or after the heal. Links without other faults must deliver
+    /// every datagram once, intact and in order.
     pub(super) async fn wrong_volley(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -152,7 +151,7 @@ impl Nemesis {
         Ok(wrong)
     }
 
-    /// Measures what a stage of a fault claims of its links.
+    /// Verifies one stage of a link fault.
     pub(super) async fn measure_links(
         self: &Arc<Self>,
         in_force: &InForce,
@@ -227,15 +226,14 @@ impl Nemesis {
         Ok(Some(Found { seen: vec![seen], figures, ..Found::default() }))
     }
 
-    /// What is wrong with the rules in force on a fault's links.
+    /// Lists a fault's links whose installed rule differs from the expected one.
     async fn wrong_rules(self: &Arc<Self>, resolved: &Resolved, force: &Force) -> Result<Vec<String>, RunError> {
         let seen = self.look(&resolved.links).await?;
         let unset = resolved.links.iter().zip(seen).filter(|(link, (rule, _))| *rule != force.rule(link));
         Ok(unset.map(|((from, to), _)| format!("another rule is in force on the link {from} -> {to}")).collect())
     }
 
-    /// Sees the connections reset that were made before. False if there were none, because other
-    /// faults keep connections from being made.
+    /// Verifies that the connections opened beforehand were reset. Returns false if other faults prevented opening any.
     async fn see_resets(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -258,8 +256,8 @@ impl Nemesis {
         Ok(true)
     }
 
-    /// Shows a harm by volleys over the fault's links, or by the fabric's word if others hide it.
-    /// True if frames must have been harmed by then.
+    /// Verifies a fault with probe bursts on its links, or from the installed rules if other faults mask it. Returns
+    /// true if the bursts must have moved the frame counters.
     async fn see_volleys(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -296,7 +294,7 @@ impl Nemesis {
         Ok(true)
     }
 
-    /// Sends volleys over links, one after the other.
+    /// Sends probe bursts over links, one after another.
     async fn fire(self: &Arc<Self>, links: Vec<Link>, shots: Vec<Shots>) -> Result<Vec<Vec<Volley>>, RunError> {
         let nemesis = self.clone();
         blocking(move || {
@@ -317,7 +315,7 @@ impl Nemesis {
         blocking(connect).await?
     }
 
-    /// Probes every link against what is in force.
+    /// Probes every link and compares the result with its rule.
     async fn probe(self: &Arc<Self>, force: &Force) -> Result<LinksMeasured, RunError> {
         let mut measured = LinksMeasured::default();
         let rules = Arc::new(force.rules());
@@ -355,23 +353,23 @@ impl Nemesis {
     }
 }
 
-/// Links of a fault that nothing harms at the moment, at most [`LOOKED_AT`] of them.
+/// Up to [`MAX_SAMPLED_LINKS`] of a fault's links that are currently open.
 fn open_links(resolved: &Resolved, force: &Force) -> Vec<Link> {
     spread(resolved.links.iter().filter(|link| force.rule(link).is_open()).collect())
 }
 
-/// Likewise, but the way back is open too: a connection needs both.
+/// Like [`open_links`], but open in both directions, as a connection requires.
 fn connectable(resolved: &Resolved, force: &Force) -> Vec<Link> {
     spread(resolved.links.iter().filter(|(from, to)| force.is_open_between(from, to)).collect())
 }
 
-/// At most [`LOOKED_AT`] of these links, evenly spread.
+/// An even sample of up to [`MAX_SAMPLED_LINKS`] links.
 fn spread(links: Vec<&Link>) -> Vec<Link> {
     let step = links.len().div_ceil(LOOKED_AT).max(1);
     links.into_iter().step_by(step).cloned().collect()
 }
 
-/// What probes said of all links.
+/// The result of probing all links.
 #[derive(Default)]
 struct LinksMeasured {
     arrived: usize,

@@ -1,5 +1,4 @@
-//! The nemesis: obeys the [conductor](duress_scheduler), which has faults applied, measured and
-//! undone.
+//! The nemesis executes the commands of the [fault scheduler](duress_scheduler): it injects, verifies and heals faults.
 
 mod addresses;
 mod clocks;
@@ -30,7 +29,7 @@ use crate::cluster::Cluster;
 use crate::{Progress, RunError};
 use deadline::Interrupted;
 
-/// Of what is wrong with a network so much is told.
+/// The maximum number of network problems listed in an error.
 const TOLD: usize = 5;
 
 /// Applies faults to a cluster.
@@ -40,15 +39,15 @@ pub(crate) struct Nemesis {
     progress: Progress,
     seed: Seed,
     sabotage: Vec<SmolStr>,
-    /// Held while an order is obeyed and all that follows from it, so that a measurement sees one
-    /// state, and nobody comes between the choice of whom a fault hits and its injection.
+    /// Held while a command and its follow-up commands run, so that a measurement sees one state and nothing intervenes
+    /// between choosing a fault's targets and injecting it.
     force: Mutex<Force>,
     /// Held while links are probed. Probes that a heal has interrupted run to their end in the background, and
     /// must not mix with the next ones.
     probing: std::sync::Mutex<()>,
 }
 
-/// What is in force. Faults may overlap, so everything is counted.
+/// The state of the active faults. Faults may overlap, so effects are reference-counted.
 #[derive(Default)]
 struct Force {
     links: links::Force,
@@ -56,18 +55,18 @@ struct Force {
     disks: disks::Force,
     /// The processes that were suspended last, by host.
     suspended: BTreeMap<Host, ProcessId>,
-    /// How many faults want a node's machine to stand still.
+    /// The number of faults that keep each node's machine suspended.
     standing: BTreeMap<Host, usize>,
     /// The old and the new address of nodes that have come back under another one.
     moved: BTreeMap<Host, (Ipv4Addr, Ipv4Addr)>,
     /// The fault that is being applied.
     applying: u64,
     faults: BTreeMap<u64, Arc<InForce>>,
-    /// The first thing that went wrong with the harness itself.
+    /// The first harness error.
     trouble: Option<RunError>,
 }
 
-/// A fault in force, and what is remembered of the time before.
+/// An injected fault, with its frame count from before the injection.
 struct InForce {
     number: u64,
     resolved: Resolved,
@@ -93,7 +92,7 @@ impl Nemesis {
         })
     }
 
-    /// Before anything is done, every host must reach every other.
+    /// Checks that all hosts can reach each other before any fault is injected.
     pub(crate) async fn check_network(self: &Arc<Self>) -> Result<(), RunError> {
         let wrong = self.wrong_links(&Force::default()).await?;
         let more = match wrong.len().saturating_sub(TOLD) {
@@ -104,7 +103,7 @@ impl Nemesis {
         if wrong.is_empty() { Ok(()) } else { Err(RunError::Network(told + &more)) }
     }
 
-    /// Does what the conductor has waited for, for as long as it is asked to.
+    /// Handles the fault scheduler's timers until the channel closes.
     pub(crate) async fn follow(self: Arc<Self>, mut woken: mpsc::UnboundedReceiver<Wake>) {
         while let Some(wake) = woken.recv().await {
             let mut force = self.force.lock().await;
@@ -112,15 +111,14 @@ impl Nemesis {
         }
     }
 
-    /// The main phase is over. Nothing is injected any more; unless `hold` is false, the nodes are
-    /// kept away that are not healed first.
+    /// Ends the main phase, after which no scheduled fault is injected. If `hold` is true, the nodes outside the quorum
+    /// that heals first are kept unavailable.
     pub(crate) async fn main_over(self: &Arc<Self>, hold: bool) {
         let mut force = self.force.lock().await;
         self.carry_out(&mut force, |conductor, now| conductor.main_over(hold, now)).await;
     }
 
-    /// Heals whatever is still in force, except what holds nodes back. Tells what has gone wrong
-    /// with the harness so far.
+    /// Heals all active faults except those that hold nodes outside the quorum. Returns the first harness error so far.
     pub(crate) async fn heal_all(self: &Arc<Self>) -> Result<(), RunError> {
         let mut force = self.force.lock().await;
         self.carry_out(&mut force, |conductor, _| conductor.heal_all()).await;
@@ -128,7 +126,7 @@ impl Nemesis {
         force.trouble.take().map_or(Ok(()), Err)
     }
 
-    /// Does harm that nobody had scheduled, and returns its number.
+    /// Injects a manual fault and returns its number.
     pub(crate) async fn harm(self: &Arc<Self>, fault: Fault, lasts: Duration) -> u64 {
         let mut force = self.force.lock().await;
         let number = self.cluster.conducting.lock().next_number();
@@ -136,7 +134,7 @@ impl Nemesis {
         number
     }
 
-    /// Heals these faults, or all if none are named; returns those that were there.
+    /// Heals the given faults, or all if the list is empty. Returns those that were active.
     pub(crate) async fn heal_these(self: &Arc<Self>, faults: &[u64]) -> Vec<u64> {
         let mut force = self.force.lock().await;
         let there: Vec<u64> = self.cluster.conducting.lock().in_force().iter().map(|one| one.number).collect();
@@ -148,29 +146,29 @@ impl Nemesis {
         wanted
     }
 
-    /// Heals the rest as well.
+    /// Heals the faults that hold nodes outside the quorum.
     pub(crate) async fn end_hold(self: &Arc<Self>) -> Result<(), RunError> {
         let mut force = self.force.lock().await;
         self.carry_out(&mut force, |conductor, _| conductor.end_hold()).await;
         force.trouble.take().map_or(Ok(()), Err)
     }
 
-    /// Brings the operator, who starts what the cluster itself shut off.
+    /// Restarts the nodes that the cluster itself shut down, as an operator would.
     pub(crate) async fn repair(self: &Arc<Self>) -> Result<(), RunError> {
         let mut force = self.force.lock().await;
         self.carry_out(&mut force, |conductor, _| conductor.operator()).await;
         force.trouble.take().map_or(Ok(()), Err)
     }
 
-    /// Nothing that the conductor still waits for is done any more.
+    /// Stops handling the fault scheduler's timers.
     pub(crate) async fn end(&self, follower: JoinHandle<()>) {
-        // Not in the middle of something.
+        // Don't abort in the middle of a command.
         let _force = self.force.lock().await;
         follower.abort();
     }
 
-    /// Tells the conductor of something, and does what it orders then. If that fails, the rest is
-    /// done all the same: above all, other faults are healed.
+    /// Passes an event to the fault scheduler and executes the resulting commands. A failed command does not stop the
+    /// rest, so that other faults are still healed.
     async fn carry_out(
         self: &Arc<Self>,
         force: &mut Force,
@@ -189,8 +187,8 @@ impl Nemesis {
                     continue;
                 }
             };
-            // The consequences of an order come before the next order, except for the verification of a heal:
-            // that may wait for a node to start, and must not delay other heals.
+            // Follow-up commands run before the next command, except for the verification of a heal, which may wait for
+            // a node to start and must not delay other heals.
             for order in more.into_iter().rev() {
                 match order {
                     Order::Measure { stage: Stage::End, .. } => orders.push_back(order),
@@ -200,7 +198,7 @@ impl Nemesis {
         }
     }
 
-    /// Does one thing, and returns what is to be done then.
+    /// Executes one command and returns its follow-up commands.
     async fn obey(self: &Arc<Self>, order: Order, force: &mut Force) -> Result<Vec<Order>, Interrupted> {
         let conducting = &self.cluster.conducting;
         match order {
@@ -239,7 +237,7 @@ impl Nemesis {
                     self.until_heal(async { Ok(blocking(boot).await??) }).await?;
                 }
                 self.undo(&in_force, force).await?;
-                // The measurement that follows waits for those who start.
+                // The following measurement waits for starting nodes.
                 let orders = conducting.ask(|conductor, now| conductor.undone(number, Vec::new(), now));
                 self.note(force, number, Stage::End);
                 Ok(orders)
@@ -248,7 +246,7 @@ impl Nemesis {
                 self.until_heal(self.cluster.repair_node(node, self.cluster.patience)).await?;
                 Ok(Vec::new())
             }
-            // Crash loops keep their own time.
+            // Crash loops run their own timers.
             Order::Strike { .. } => Ok(Vec::new()),
             order => {
                 conducting.obey(&order);
@@ -263,14 +261,14 @@ impl Nemesis {
             Effect::Hosts(HostHarm::NewAddress) if !self.can_move(resolved) => {
                 Some("nodes of this target can't be told of each other's new addresses")
             }
-            Effect::Hosts(harm) if harm.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
+            Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
                 Some("the disks were mounted with another `model`; only the faults of the scenario can select it")
             }
             _ => None,
         }
     }
 
-    /// Shows a fault's beginning or end to those who look on.
+    /// Reports a fault's start or end to the site and the progress display.
     fn note(&self, force: &Force, number: u64, stage: Stage) {
         let Some(what) = force.faults.get(&number).map(|one| &one.resolved.what) else { return };
         let (word, now) = if stage == Stage::Start { ("starts", Some(what.clone())) } else { ("ends", None) };
@@ -288,14 +286,14 @@ impl Nemesis {
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         let unstalled = self.lift_stalls(resolved, force).await?;
         match resolved.effect {
-            Effect::Links(harm) => self.harm_links(resolved, harm, force, real).await?,
+            Effect::Links(fault) => self.harm_links(resolved, fault, force, real).await?,
             Effect::Hosts(HostHarm::Clock { clocks, change }) => {
                 self.skew_clocks(resolved, (clocks, change), real).await?;
             }
             Effect::Hosts(HostHarm::Suspend) => self.suspend(resolved, force, real).await?,
-            Effect::Hosts(harm) if harm.needs_disk() => self.harm_disks(&in_force, harm, force, real).await?,
+            Effect::Hosts(fault) if fault.needs_disk() => self.harm_disks(&in_force, fault, force, real).await?,
             Effect::Hosts(HostHarm::NewAddress) => self.harm_processes(resolved, HostHarm::Kill, force, real).await?,
-            Effect::Hosts(harm) => self.harm_processes(resolved, harm, force, real).await?,
+            Effect::Hosts(fault) => self.harm_processes(resolved, fault, force, real).await?,
         }
         self.restore_stalls(unstalled, force).await
     }
@@ -303,16 +301,16 @@ impl Nemesis {
     async fn undo(self: &Arc<Self>, in_force: &InForce, force: &mut Force) -> Result<(), RunError> {
         let resolved = &in_force.resolved;
         match resolved.effect {
-            Effect::Links(harm) => self.mend_links(resolved, harm, force).await,
+            Effect::Links(fault) => self.mend_links(resolved, fault, force).await,
             Effect::Hosts(HostHarm::Clock { clocks, change }) => self.mend_clocks(resolved, (clocks, change)).await,
             Effect::Hosts(HostHarm::Suspend) => self.go_on(resolved, force).await,
-            Effect::Hosts(harm) if harm.needs_disk() => self.mend_disks(in_force, harm, force).await,
+            Effect::Hosts(fault) if fault.needs_disk() => self.mend_disks(in_force, fault, force).await,
             Effect::Hosts(HostHarm::NewAddress) => self.move_nodes(resolved, force).await,
-            Effect::Hosts(harm) => self.mend_processes(resolved, harm, force).await,
+            Effect::Hosts(fault) => self.mend_processes(resolved, fault, force).await,
         }
     }
 
-    /// What is not as it should be before a fault is applied.
+    /// Lists the problems that exist before a fault is injected.
     async fn measure_before(self: &Arc<Self>, resolved: &Resolved, force: &Force) -> Result<Vec<String>, RunError> {
         match resolved.effect {
             Effect::Links(_) => {
@@ -321,7 +319,7 @@ impl Nemesis {
                 Ok(wrong)
             }
             Effect::Hosts(HostHarm::Clock { clocks, .. }) => Ok(self.wrong_clocks(resolved, clocks).await),
-            Effect::Hosts(harm) if harm.needs_disk() => self.wrong_disks(resolved, harm, force).await,
+            Effect::Hosts(fault) if fault.needs_disk() => self.wrong_disks(resolved, fault, force).await,
             Effect::Hosts(_) => Ok(self.wrong_processes(resolved, force).await),
         }
     }
@@ -331,22 +329,22 @@ impl Nemesis {
         node.ok_or_else(|| RunError::Harness(format!("{host} can't be crashed: it is no node")))
     }
 
-    /// Measures what a stage of a fault claims.
+    /// Verifies one stage of a fault.
     async fn measure(self: &Arc<Self>, in_force: &InForce, force: &Force, stage: Stage) -> Result<Found, RunError> {
         match in_force.resolved.effect {
-            Effect::Links(harm) => self.measure_links(in_force, harm, force, stage).await,
+            Effect::Links(fault) => self.measure_links(in_force, fault, force, stage).await,
             Effect::Hosts(HostHarm::Clock { clocks, change }) => {
                 Ok(self.measure_clocks(in_force, (clocks, change), stage).await)
             }
             Effect::Hosts(HostHarm::Suspend) => Ok(self.measure_suspended(in_force, force, stage).await),
-            Effect::Hosts(harm) if harm.needs_disk() => self.measure_disks(in_force, harm, force, stage).await,
+            Effect::Hosts(fault) if fault.needs_disk() => self.measure_disks(in_force, fault, force, stage).await,
             Effect::Hosts(HostHarm::NewAddress) => self.measure_moves(in_force, force, stage).await,
-            Effect::Hosts(harm) => Ok(self.measure_processes(in_force, harm, force, stage).await),
+            Effect::Hosts(fault) => Ok(self.measure_processes(in_force, fault, force, stage).await),
         }
     }
 }
 
-/// What is known of a fault in force.
+/// Looks up an active fault.
 fn of(force: &Force, number: u64) -> Result<Arc<InForce>, RunError> {
     let known = force.faults.get(&number).cloned();
     known.ok_or_else(|| RunError::Harness(format!("fault {number} is not in force")))

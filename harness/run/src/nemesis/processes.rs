@@ -1,5 +1,4 @@
-//! Faults of processes: killed once or again and again, stopped, slowed, limited; and what the
-//! kernel shows of that.
+//! Injects and heals process faults: kills, crash loops, pauses, throttling and resource limits.
 
 mod evidence;
 
@@ -16,10 +15,10 @@ use super::throttle;
 use super::{Nemesis, blocking, release};
 use crate::RunError;
 
-/// So long after a limit was lifted the end of a node is still that fault's doing.
+/// An exit within this time after a limit was lifted is still attributed to the limit.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// What is in force on processes.
+/// The state of the active process faults.
 #[derive(Default)]
 pub(super) struct Force {
     paused: BTreeMap<Host, usize>,
@@ -27,36 +26,36 @@ pub(super) struct Force {
     slowed: BTreeMap<Host, Slowed>,
     looping: BTreeMap<Host, Lives>,
     limited: BTreeMap<(Host, Resource), Vec<Limited>>,
-    /// What is done to the messages of nodes, and the number of the last order to do so.
+    /// The active message faults of each node, and the sequence number of its last tamper command.
     tampered: BTreeMap<Host, (Vec<HostHarm>, u64)>,
-    /// How hosts ended that were asked to.
+    /// The outcome of each host's graceful shutdown.
     stopped: BTreeMap<Host, String>,
-    /// Of each host, what the last fault that ended had done.
+    /// The effects of the last healed fault on each host.
     ended: BTreeMap<Host, Ended>,
 }
 
-/// What faults leave a host of the time.
+/// The CPU shares that active faults allow a host.
 #[derive(Default)]
 struct Slowed {
     shares: Vec<Share>,
-    /// Whether it is more than claimed.
+    /// False if the faults are only recorded, not injected.
     real: bool,
 }
 
-/// What a fault did while it was in force.
+/// The effects that a fault had while it was active.
 #[derive(Clone, Copy, Default)]
 struct Ended {
-    /// How many lives it ended.
+    /// The number of incarnations that the fault killed.
     lives: u64,
-    /// What limit it set.
+    /// The limit that the fault set.
     limit: u64,
 }
 
-/// What one fault leaves a node.
+/// The resource limit that one fault sets on a node.
 struct Limited {
     spare: u64,
     limit: u64,
-    /// How often the node had died before.
+    /// The node's death count before the fault.
     deaths: u64,
 }
 
@@ -66,7 +65,7 @@ impl Force {
         self.paused.keys().chain(self.crashed.keys()).chain(self.looping.keys())
     }
 
-    /// The limit in force: the least of all.
+    /// The effective limit: the lowest of all active ones.
     fn limit(&self, host: &Host, resource: Resource) -> Option<u64> {
         self.limited.get(&(host.clone(), resource))?.iter().map(|limited| limited.limit).min()
     }
@@ -77,7 +76,7 @@ impl Force {
     }
 }
 
-/// What a harm leaves a node only so much of, and how much more than it has.
+/// The resource that a fault limits, and the headroom above current usage.
 fn spare(harm: HostHarm) -> Option<(Resource, u64)> {
     match harm {
         HostHarm::Memory { headroom } => Some((Resource::Memory, headroom)),
@@ -183,7 +182,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Kills a node, which stays down until it is [let up](Self::let_up) as often as it was held.
+    /// Kills a node and keeps it down until every hold is [released](Self::release_hold).
     pub(super) async fn hold_down(&self, host: &Host, force: &mut Force, real: bool) -> Result<(), RunError> {
         let node = self.node(host)?;
         *force.crashed.entry(host.clone()).or_default() += 1;
@@ -233,7 +232,7 @@ impl Nemesis {
         result
     }
 
-    /// Lets a host run for the least of the shares that it is left, or freely.
+    /// Throttles a host to the lowest of its shares, or removes the throttle.
     async fn set_share(&self, host: &Host, slowed: &Slowed) -> Result<(), RunError> {
         if !slowed.real {
             return Ok(());
@@ -252,7 +251,7 @@ impl Nemesis {
         real: bool,
     ) -> Result<(), RunError> {
         let node = self.node(host)?;
-        // A node that is down has nothing, which the evidence will tell.
+        // A node that is down has no usage to measure, which the evidence will show.
         let limit = self.cluster.with_process(host, |process| process?.limit_with_spare(resource, spare).ok());
         let limited = Limited { spare, limit: limit.unwrap_or(u64::MAX), deaths: self.cluster.deaths(node) };
         force.limited.entry((host.clone(), resource)).or_default().push(limited);
@@ -263,7 +262,7 @@ impl Nemesis {
         }
     }
 
-    /// Lifts the limits of all before any is started again: a node that comes back makes the others want more.
+    /// Lifts all limits before restarting any node, because a returning node raises the others' usage.
     async fn unlimit(&self, hosts: &[Host], resource: Resource, spare: u64, force: &mut Force) -> Result<(), RunError> {
         let mut lifted = Vec::new();
         for host in hosts {
@@ -276,13 +275,13 @@ impl Nemesis {
             }
             self.cluster.set_limit(node, resource, force.limit(host, resource))?;
         }
-        // One that was refused more a moment ago may still be about to end because of it.
+        // A node whose allocation just failed may still be about to exit.
         tokio::time::sleep(LAST_WORDS).await;
         for (host, node, limited) in lifted {
             self.cluster.set_mortal(node, false);
             let died = self.cluster.deaths(node) - limited.deaths;
             force.ended.insert(host.clone(), Ended { lives: died, limit: limited.limit });
-            // One that died of it is started; one that others keep down isn't.
+            // Restart a node that the limit killed, unless another fault keeps it down.
             if died > 0 && !force.looping.contains_key(host) {
                 self.bring_up(host, force)?;
             }

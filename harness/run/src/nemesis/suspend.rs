@@ -1,8 +1,8 @@
-//! Suspended hosts: as a virtual machine that is moved, or saved and loaded again. It stands still, and so do its clocks;
-//! then it goes on from where it stood, and nothing tells it that time has passed.
+//! Suspends hosts like a virtual machine that is migrated, or saved and restored. The host and its clocks stop, then
+//! resume with no sign that time has passed.
 //!
-//! Made of what is there: clocks that stand still, and a process that is stopped. Where hosts are machines that can stand
-//! still themselves, they do so, too, and their kernels answer nobody meanwhile.
+//! A suspension combines a clock freeze with a process pause. Hosts that are virtual machines are also suspended as a
+//! whole, so that their kernels stop responding.
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use super::{Force, Found, InForce, Nemesis, blocking, release};
 use crate::RunError;
 use crate::clock_skew::{self, Skew};
 
-/// What their clocks do meanwhile.
+/// The clock skew during a suspension.
 const STAND: (Clocks, ClockChange) = (Clocks::All, ClockChange::Freeze);
-/// And from then on: they run as they should, and nobody sets them.
+/// The skew after resuming: the clocks run at the normal rate but stay behind.
 const RUN: (Clocks, ClockChange) = (Clocks::All, ClockChange::Rate(0));
 
 impl Nemesis {
@@ -37,14 +37,14 @@ impl Nemesis {
         if real { self.stand_still(resolved, force, true).await } else { Ok(()) }
     }
 
-    /// Of a fault's hosts those whose processes have clocks of their own. Those of a machine stand when it does.
+    /// Restricts a fault to the hosts with per-process clocks. A machine's clocks stop with the machine.
     fn with_own_clocks(&self, resolved: &Resolved) -> Resolved {
         let mut resolved = resolved.clone();
         resolved.hosts.retain(|host| !clock_skew::of_machine(&*self.cluster.site, host));
         resolved
     }
 
-    /// Has the machines of nodes stand still or go on, if they are such. Another fault may still want them to stand.
+    /// Suspends or resumes the nodes' virtual machines, if any. Another fault may keep a machine suspended.
     async fn stand_still(
         self: &Arc<Self>,
         resolved: &Resolved,
@@ -69,7 +69,7 @@ impl Nemesis {
         let skewed = self.with_own_clocks(resolved);
         for host in &skewed.hosts {
             let (clocks, change) = RUN;
-            // As long as something is in force on them, they aren't set to the true time.
+            // An active skew prevents the clocks from being reset to true time.
             self.cluster.skews.add(host, Skew { clocks, change, before: None, trouble: None, sabotaged: false });
         }
         self.mend_clocks(&skewed, STAND).await?;
@@ -85,7 +85,7 @@ impl Nemesis {
                 match blocking(look).await.and_then(|still| Ok(still?)) {
                     Ok(Some(true)) => found.seen.push(format!("the machine of {host} stands still")),
                     Ok(Some(false)) => found.wrong.push(format!("the machine of {host} runs")),
-                    // It is none of its own.
+                    // The host is not a virtual machine.
                     Ok(None) => {}
                     Err(error) => found.wrong.push(format!("the machine of {host} can't be looked at: {error}")),
                 }
@@ -93,7 +93,7 @@ impl Nemesis {
             return found;
         }
         for host in &in_force.resolved.hosts {
-            // Whoever was started again is told the true time.
+            // A restarted process sees the true time.
             let process = self.cluster.process_id(host).filter(|process| force.suspended.get(host) == Some(process));
             let Some(process) = process.filter(|_| self.cluster.process_state(host) == ProcessState::Running) else {
                 continue;
@@ -101,7 +101,7 @@ impl Nemesis {
             let (cluster, name) = (self.cluster.clone(), host.clone());
             let read = move || {
                 let state = cluster.site.clocks().map_err(Error::from)?.read(&name, process)?;
-                // Those of its machine may be behind themselves.
+                // The machine's own clocks may be behind too.
                 let machines = cluster.site.machines().map(|machines| machines.stood_still(&name)).transpose()?;
                 Ok::<_, Error>((state, machines.unwrap_or_default()))
             };

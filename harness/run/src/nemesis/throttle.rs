@@ -1,4 +1,4 @@
-//! A slow host: its processes run for a share of the time only, and for no longer at a stretch.
+//! CPU throttling: a host's processes run for only a share of each time slice.
 
 use std::sync::Arc;
 use std::thread;
@@ -6,16 +6,15 @@ use std::thread;
 use duress_deploy_api::{Process, Slowness, Watched};
 use duress_fault::{SLICE, Share};
 
-/// For how many slices a process is looked at when its share is measured.
+/// The number of time slices over which a share is measured.
 const SLICES: u32 = 3;
 
-/// What is asked of a back end for a host that gets this share of the time.
+/// The backend setting that gives a host this share of the time.
 pub(super) fn slowness(share: Share) -> Slowness {
     Slowness { share: share.parts(), slice: SLICE }
 }
 
-/// Looks at processes for some slices, all at the same time; blocks. A host without one is never
-/// stopped.
+/// Samples processes concurrently for a few slices. Blocks. A missing process counts as never stopped.
 pub(super) fn watch(processes: &[Option<Arc<dyn Process>>]) -> Vec<Watched> {
     let one = |process: &Option<Arc<dyn Process>>| match process {
         Some(process) => process.watch(SLICE * SLICES),
@@ -30,8 +29,8 @@ pub(super) fn watch(processes: &[Option<Arc<dyn Process>>]) -> Vec<Watched> {
     })
 }
 
-/// Whether that is what is to be seen of a process that runs for this share of the time. On a
-/// busy machine the bounds between running and stopped are blurred, and the looks uneven.
+/// Whether a measurement is consistent with this share. The tolerance is wide, because a busy machine delays signals
+/// and samples unevenly.
 pub(super) fn fits(seen: &Watched, share: Share) -> bool {
     let asleep = 1.0 - share.of_one();
     seen.stopped >= asleep * 0.6 && seen.stopped <= asleep + 0.25 && (share == Share::ALL || seen.stopped < 1.0)

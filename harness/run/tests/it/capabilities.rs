@@ -1,5 +1,5 @@
-//! A back end that lacks a family of faults: who needs it is refused, in words and by type, before
-//! anything begins; who doesn't is not.
+//! A schedule is refused up front, with a typed error, exactly if it needs a fault family that the backend does not
+//! support.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn host(harm: HostHarm) -> Fault {
     Fault::Hosts { who: Selector::One, harm }
 }
 
-/// One of each family, and a crash.
+/// One fault of each family, and a crash.
 fn schedule() -> Schedule {
     let faults = [
         Fault::crash(Selector::One),
@@ -65,7 +65,7 @@ fn schedule() -> Schedule {
 }
 
 fn refused(lacking: &'static [Family], schedule: &Schedule, heal_first: bool) -> Refusal {
-    check(&Without(lacking), &Places::default(), schedule.faults(), heal_first).expect_err("it is lacking")
+    check(&Without(lacking), &Places::default(), schedule.faults(), heal_first).expect_err("the family is unsupported")
 }
 
 #[test]

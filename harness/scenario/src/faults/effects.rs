@@ -1,7 +1,7 @@
-//! What faults do, and how much: the keys of a fault beside whom or what it hits.
+//! Reads and writes fault parameters: the keys other than those that select hosts or links.
 //!
-//! The same keys stand in a scripted fault, beside `links` or `who`, and in a plan, where they say
-//! what its faults of that kind do.
+//! The same keys appear in a scripted fault, next to `links` or `who`, and in a plan, where they apply to all faults of
+//! that kind.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::yaml::time;
 const MAX_DELAY: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 const MS: Duration = Duration::from_millis(1);
-/// No clock is set by more, in either direction.
+/// The maximum clock jump, in either direction.
 const MAX_JUMP: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 const SHAPES: &[(&str, Shape)] =
@@ -28,7 +28,7 @@ const CHECKSUMS: &[(&str, Checksum)] = &[("wrong", Checksum::Wrong), ("right", C
 const MODELS: &[(&str, DiskModel)] = &[("ext4", DiskModel::Ext4), ("posix", DiskModel::Posix)];
 const CLOCKS: &[(&str, Clocks)] = &[("wall", Clocks::Wall), ("monotonic", Clocks::Monotonic), ("all", Clocks::All)];
 
-/// An example of the keys of a kind that needs some; nothing if it needs none.
+/// An example of a kind's required parameters; `None` if it has none.
 pub(crate) fn example(kind: Kind) -> Option<&'static str> {
     Some(match kind {
         Kind::Delay => "by: 100ms",
@@ -50,7 +50,7 @@ pub(crate) fn example(kind: Kind) -> Option<&'static str> {
     })
 }
 
-/// Reads what a fault of this kind does; `owner` is the map that the fields are of.
+/// Reads the effect of a fault of this kind. `owner` is the map that contains the fields.
 pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -> Result<Effect, Problem> {
     let mut keys = Keys { kind, fields, owner };
     let us = Duration::from_micros(1);
@@ -140,7 +140,7 @@ struct Keys<'k, 'f> {
 
 impl<'f> Keys<'_, 'f> {
     fn must(&mut self, key: &'static str) -> Result<Field<'f>, Problem> {
-        // Known from the first, so that it isn't taken for the mistake if this one is.
+        // Register `clocks` first, so that it is not reported as unknown when `key` is missing.
         if self.kind.name().starts_with("clock-") {
             let _ = self.fields.get("clocks");
         }
@@ -221,7 +221,7 @@ fn signed(field: &Field<'_>) -> Result<Nanos, Problem> {
     nanos.map(|nanos| sign * nanos).ok_or_else(|| field.mismatch(wanted))
 }
 
-/// By how much a clock runs fast: `500ppm`, `-200ppm`, `1.05x`. In parts per million.
+/// Reads a clock drift such as `500ppm`, `-200ppm` or `1.05x`, in parts per million.
 fn rate(field: &Field<'_>) -> Result<i32, Problem> {
     let wanted = "a rate such as 500ppm, -200ppm or 1.05x, from half to double speed";
     let text = field.text(wanted)?;
@@ -258,7 +258,7 @@ fn bytes(field: &Field<'_>) -> Result<u64, Problem> {
     size.ok_or_else(|| field.mismatch(wanted))
 }
 
-/// What a fault does, for a plan: a map of its keys; of a delay also just `by`.
+/// Reads an effect in a plan: a map of parameters or, for a delay, just the value of `by`.
 pub(crate) fn measure(kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {
     if let (Kind::Delay, document::Value::Scalar { .. }) = (kind, &field.node.value) {
         let by = field.duration(MS..=MAX_DELAY)?;
@@ -288,7 +288,7 @@ fn write_signed(nanos: Nanos) -> Value {
     Value::from(format!("{sign}{}", duration::format(Duration::from_nanos(nanos.unsigned_abs()))))
 }
 
-/// The keys of what a fault does.
+/// Writes the parameters of an effect.
 pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
     let share = |share: Share| ("share", Value::from(share.to_string()));
     match effect {

@@ -22,11 +22,11 @@ use single::{KINDS, kind};
 /// The faults of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Faults {
-    /// None.
+    /// No faults.
     None,
     /// Drawn from the seed.
     Planned(Plan),
-    /// Exactly these.
+    /// An explicit list.
     Scripted(Vec<Timed>),
 }
 
@@ -40,8 +40,8 @@ impl Faults {
         }
     }
 
-    /// Without a word on faults, all kinds that a cluster must stand are drawn from the seed: none for one that relies on
-    /// time.
+    /// Reads the `faults` key. If it is absent, the default plan applies, except that a target that assumes synchrony
+    /// gets no faults.
     pub(crate) fn read(field: Option<&Field<'_>>, around: &Surroundings<'_>) -> Result<Faults, Problem> {
         let Some(field) = field else {
             let none = around.target.facts().synchronous;

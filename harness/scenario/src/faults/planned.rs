@@ -14,18 +14,18 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::yaml::{list, map_of, time};
 
-/// No kind of faults may be used more often than this for another one's once.
+/// The maximum relative weight of a fault kind.
 const MAX_WEIGHT: u64 = 100;
 
-/// No more faults than this may be planned to be in force at a time.
+/// The maximum number of planned faults that are active at once.
 const MAX_OVERLAP: u64 = 10;
 
-/// Whether a plan can say what faults of this kind do.
+/// Whether a plan accepts parameters for this kind.
 fn measured(kind: Kind) -> bool {
     effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss)
 }
 
-/// What faults of these kinds do, with what is typical where nothing was said.
+/// Fills in the default effects for kinds that have none configured.
 fn spelled_out(kinds: &[Kind], mut measures: BTreeMap<Kind, Vec<Effect>>) -> BTreeMap<Kind, Vec<Effect>> {
     for kind in kinds.iter().filter(|kind| measured(**kind)) {
         measures.entry(*kind).or_insert_with(|| kind.typical());
@@ -33,7 +33,7 @@ fn spelled_out(kinds: &[Kind], mut measures: BTreeMap<Kind, Vec<Effect>>) -> BTr
     measures
 }
 
-/// A list of kinds, or a map with how often each is used, compared to the others.
+/// Reads a list of kinds, or a map from kinds to relative weights.
 pub(super) fn kinds(field: &Field<'_>) -> Result<Vec<Kind>, Problem> {
     let mut found = Vec::new();
     if let document::Value::Map(_) = &field.node.value {
@@ -65,7 +65,7 @@ fn write_kinds(kinds: &[Kind]) -> Value {
 }
 
 impl Surroundings<'_> {
-    /// Leaves out what can't be in this scenario.
+    /// Removes the choices that this scenario's target does not support.
     pub(super) fn fit(&self, plan: Plan) -> Plan {
         plan.fit(self.nodes(), self.target.leads())
     }
@@ -191,7 +191,7 @@ impl Surroundings<'_> {
         items.iter().map(|item| self.selector(item, kind)).collect()
     }
 
-    /// What faults of some kinds do, in a plan.
+    /// Reads a plan's effects for each kind.
     fn measures(&self, fields: &mut Fields<'_>) -> Result<BTreeMap<Kind, Vec<Effect>>, Problem> {
         let mut measures = BTreeMap::new();
         for (kind, _) in Kind::ALL.iter().filter(|(kind, _)| measured(*kind)) {

@@ -1,7 +1,7 @@
-//! Scripted faults: when each begins, what it waits for, how often, in sequence and in parallel.
+//! Scripted faults: start times, triggers, repetition, and sequential and parallel blocks.
 //!
-//! Whatever form they are written in, what is read is a plain list of faults, each with its time
-//! or its trigger. A resolved scenario spells it out.
+//! Every form is expanded to a flat list of faults, each with a time or a trigger. A resolved scenario contains that
+//! list.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,9 +16,9 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::yaml::{list, map_of, time};
 
-/// The longest that anything may last or be waited for.
+/// The maximum duration or delay.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
-/// What a script's entry must look like.
+/// The expected form of an entry, for error messages.
 const ENTRY: &str = "a map with `at`, `lasts` and a fault, such as {at: 5s, lasts: 2s, crash: one}";
 
 /// Reads a list of scripted faults.
@@ -34,31 +34,31 @@ pub(crate) fn read(field: &Field<'_>, around: &Surroundings<'_>) -> Result<Vec<T
     script.resolve()
 }
 
-/// Faults as they are read, in order; their numbers are their positions, from one.
+/// The faults read so far, numbered by position starting at 1.
 struct Script<'a, 'b> {
     around: &'b Surroundings<'b>,
     faults: Vec<(Timed, Field<'a>)>,
     /// The faults that each name stands for.
     names: BTreeMap<&'a str, BTreeSet<u64>>,
-    /// Faults that wait for others, named here: they may come later in the file.
+    /// References to named faults. They are resolved last, because a name may be defined later in the file.
     waits: Vec<(u64, Vec<Field<'a>>)>,
 }
 
-/// When something begins.
+/// The start condition of an entry.
 #[derive(Clone)]
 struct Start<'a> {
     at: Duration,
     when: Option<Trigger>,
-    /// The names of what the trigger waits for, if it waits for other faults by name.
+    /// The names of the faults that the trigger waits for, if any.
     names: Vec<Field<'a>>,
 }
 
-/// Where in the list an entry stands.
+/// The nesting level of an entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// On its own: it says when it begins.
+    /// A top-level entry, which has its own start condition.
     Top,
-    /// In a block, which says that.
+    /// A step, whose block determines when it starts.
     Step,
 }
 
@@ -86,7 +86,7 @@ impl<'a> Script<'a, '_> {
                 return Err(problem.suggest("leave one out; a delay after `when` is `after`"));
             }
             (None, None) => {
-                // A key that we don't know is more likely the cause than a missing one.
+                // An unknown key is a more likely cause than a missing one.
                 self.known(&mut fields)?;
                 let problem = field.problem(format!("{} has no `at`", field.path));
                 return Err(problem.suggest(
@@ -107,7 +107,7 @@ impl<'a> Script<'a, '_> {
         self.begin(field, fields, Place::Step, start)
     }
 
-    /// Asks for every key that an entry may have, so that a misspelt one is named.
+    /// Rejects keys that an entry can't have, so that misspellings are reported.
     fn known(&self, fields: &mut Fields<'a>) -> Result<(), Problem> {
         for key in ["name", "at", "when", "after", "lasts", "times", "every", "sequence", "parallel"] {
             fields.get(key);
@@ -118,7 +118,7 @@ impl<'a> Script<'a, '_> {
         fields.finish("a fault")
     }
 
-    /// Everything of an entry but when it begins. Returns the faults with whose ends it ends.
+    /// Reads an entry apart from its start condition. Returns the faults that must end for the entry to end.
     fn begin(
         &mut self,
         field: &Field<'a>,
@@ -187,7 +187,7 @@ impl<'a> Script<'a, '_> {
         Ok(Repeat { times: count, every: Some(every.duration(Duration::from_millis(1)..=LONGEST)?) })
     }
 
-    /// What an entry is: a fault, or a block of steps.
+    /// Reads the body of an entry: a fault or a block of steps.
     fn body(&mut self, field: &Field<'a>, fields: &mut Fields<'a>, start: Start<'a>) -> Result<BTreeSet<u64>, Problem> {
         let path = &field.path;
         let lasts = fields.get("lasts");
@@ -261,7 +261,7 @@ impl<'a> Script<'a, '_> {
         Ok([number].into())
     }
 
-    /// What a fault waits for, and the names of the faults in it.
+    /// Reads a trigger and the fault names that it references.
     fn trigger(&self, field: &Field<'a>) -> Result<(Trigger, Vec<Field<'a>>), Problem> {
         let mut fields = field.fields("a map such as {node: n2, becomes: primary} or {ends: cut}")?;
         let [node, becomes, nth] = ["node", "becomes", "nth"].map(|key| fields.get(key));
@@ -333,7 +333,7 @@ impl<'a> Script<'a, '_> {
         }
     }
 
-    /// Puts numbers for names, and refuses what can't begin or end within the scenario's time.
+    /// Resolves names to numbers, and rejects faults that can't start or end within the scenario's time.
     fn resolve(mut self) -> Result<Vec<Timed>, Problem> {
         let known: Vec<&str> = self.names.keys().copied().collect();
         for (waiting, names) in &self.waits {
@@ -382,7 +382,7 @@ fn name(number: u64) -> String {
     format!("f{number}")
 }
 
-/// Writes faults that are numbered by their positions, from one. Reading gives the same.
+/// Writes faults numbered by position starting at 1. The output reads back unchanged.
 pub(crate) fn write(faults: &[Timed]) -> Value {
     let waited: BTreeSet<u64> = faults
         .iter()

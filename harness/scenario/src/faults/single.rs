@@ -13,20 +13,20 @@ use crate::origin::Origin;
 use crate::yaml::{list, map_of};
 use crate::{Target, Workload};
 
-/// What faults are checked against.
+/// The parts of a scenario that faults are validated against.
 pub(crate) struct Surroundings<'a> {
     pub(crate) target: &'a Target,
     pub(crate) workload: &'a Workload,
-    /// A workload whose clients hold something, to be recommended.
+    /// A workload that takes locks, to suggest in errors.
     pub(crate) holding: Option<&'static str>,
     pub(crate) clients: u16,
     pub(crate) time: Duration,
     pub(crate) origin: Origin,
 }
 
-/// No scenario may script more faults.
+/// The maximum number of scripted faults.
 pub(crate) const MAX_FAULTS: usize = 1_000;
-/// No list of names in a fault may be longer.
+/// The maximum length of a list of names in a fault.
 pub(super) const MAX_NAMES: usize = 100;
 
 pub(super) const SIDES: &[(&str, Sides)] = &[("stay", Sides::Stay), ("split", Sides::Split)];
@@ -54,7 +54,7 @@ impl Surroundings<'_> {
         self.target.nodes().into()
     }
 
-    /// A map of one kind of fault, and what is done to whom.
+    /// Reads a map from exactly one fault kind to its specification.
     pub(crate) fn lone_fault(&self, field: &Field<'_>) -> Result<Fault, Problem> {
         let mut fields = field.fields("a fault such as {crash: one}")?;
         let found: Vec<(Kind, Field<'_>)> =
@@ -66,7 +66,7 @@ impl Surroundings<'_> {
         }
     }
 
-    /// What is done, and to whom.
+    /// Reads the effect and the targets of a fault.
     pub(crate) fn fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         match kind.on() {
             On::Links => self.fault_of_links(kind, field),
@@ -107,7 +107,7 @@ impl Surroundings<'_> {
                 let mut fields = field.fields("whom to hit, or a map")?;
                 let who = fields.get("who");
                 let effect = effects::read(kind, &mut fields, field);
-                // A key that we don't know is more likely the cause than a missing one.
+                // An unknown key is a more likely cause than a missing one.
                 fields.finish(&format!("a {kind}"))?;
                 let who = who.ok_or_else(|| {
                     let problem = field.problem(format!("{} doesn't say whom it hits", field.path));
@@ -137,7 +137,7 @@ impl Surroundings<'_> {
                 Err(links.problem(format!("{path} has both `grudge` and `links`")).suggest("leave one out"))
             }
             (None, None) => {
-                // A key that we don't know is more likely the cause than a missing one.
+                // An unknown key is a more likely cause than a missing one.
                 fields.get("clients");
                 let _ = effects::read(kind, fields, owner);
                 fields.finish(&format!("a {kind}"))?;
@@ -186,7 +186,7 @@ impl Surroundings<'_> {
         }
     }
 
-    /// `{from: …, to: …}`: two groups of hosts, by role, selector or name. A pair of hosts says the same.
+    /// Reads `{from: …, to: …}`: two groups of hosts, by role, selector or name. Also accepts a pair of hosts.
     fn between(&self, pair: &Field<'_>) -> Result<(Selector, Selector), Problem> {
         if let document::Value::List(_) = pair.node.value {
             let ends = pair.list("a pair of hosts, such as [n1, n2]", 2)?;
@@ -196,7 +196,7 @@ impl Surroundings<'_> {
         }
         let mut fields = pair.fields("a map such as {from: primary, to: all}")?;
         let mut end = |key: &'static str| match fields.get(key) {
-            // A pause can hit whoever has links: nodes and client hosts.
+            // Validate as a pause, which also accepts both nodes and client hosts.
             Some(field) => self.selector(&field, Kind::Pause),
             None => {
                 let problem = pair.problem(format!("{} doesn't say `{key}`", pair.path));
@@ -252,7 +252,7 @@ impl Surroundings<'_> {
         problem.suggest("choose nodes by name or number, such as one or minority")
     }
 
-    /// Whom a fault of hosts hits: a selector's name, a host's name, or a list of hosts.
+    /// Reads the targets of a host fault: a selector, a host or a list of hosts.
     pub(super) fn selector(&self, field: &Field<'_>, kind: Kind) -> Result<Selector, Problem> {
         let hosts = match &field.node.value {
             document::Value::List(_) => field.list("whom to hit", MAX_NAMES)?,
@@ -312,7 +312,7 @@ impl Surroundings<'_> {
         Ok(selector)
     }
 
-    /// Whether a host of this name is one of the target's, and no client host.
+    /// Whether this is the name of a node, as opposed to a client host.
     pub(crate) fn is_node(&self, name: &str) -> bool {
         self.target.facts().groups.iter().flat_map(duress_core::plugin::Group::names).any(|node| node == name)
     }
@@ -386,8 +386,8 @@ pub(crate) fn write_fault(fault: &Fault) -> Value {
     }
 }
 
-/// A fault as a map of its kind and what belongs to it, which [`Scenario::fault`](crate::Scenario::fault)
-/// reads.
+/// Writes a fault as a map from its kind to its specification, which [`Scenario::fault`](crate::Scenario::fault) can
+/// read.
 pub fn fault_to_yaml(fault: &Fault) -> Value {
     map_of([(fault.kind().name(), write_fault(fault))])
 }

@@ -1,5 +1,4 @@
-//! Every file of `tests/malformed/` is refused, with an error that helps. The snapshot is the
-//! place to judge the errors' words.
+//! Every file in `tests/malformed/` is rejected with a helpful error. Review the wording in the snapshot.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -28,7 +27,7 @@ fn malformed_files_are_refused_with_clear_errors() {
             Ok(scenario) => panic!("{name} is accepted: {scenario:?}"),
             Err(error) => {
                 assert!(error.message.len() < 300, "{name}: the message is too long");
-                writeln!(all, "{error}\n").expect("strings take everything");
+                writeln!(all, "{error}\n").expect("writing to a string can't fail");
             }
         }
     }

@@ -1,5 +1,4 @@
-//! Options in options: lists, maps and groups, read with located errors, set from the command line and
-//! written as they are read.
+//! Nested options (lists, maps and groups): error locations, overrides and round trips.
 
 use std::path::Path;
 

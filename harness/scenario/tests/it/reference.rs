@@ -1,4 +1,4 @@
-//! The reference of all keys, against what a scenario spells out.
+//! Compares the key reference with the keys of a written scenario.
 
 use duress_core::plugin::Plugs;
 use duress_scenario::{Scenario, reference};

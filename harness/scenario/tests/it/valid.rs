@@ -1,5 +1,5 @@
-//! Scenarios that are right: the examples, the defaults, what the command line sets, and that
-//! every scenario survives being written and read. And that nothing makes the reader panic or hang.
+//! Tests of valid scenarios (examples, defaults, overrides and round trips), and that no input makes the parser panic
+//! or hang.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -21,7 +21,7 @@ fn plugs() -> Plugs<'static> {
     }
 }
 
-/// With the targets that examples have besides.
+/// The plugins, including the additional targets that the examples use.
 fn all_plugs() -> Plugs<'static> {
     static TARGETS: LazyLock<Vec<&'static dyn Target>> =
         LazyLock::new(|| duress_bundled::TARGETS.iter().map(|kit| kit.target()).collect());
@@ -163,7 +163,7 @@ fn setting_one_weight_leaves_the_others_alone() {
     assert_eq!(mix("target: quorum\n", "workload.mix.read=0"), [0, 30, 0], "it has no cas");
     let file = "target: paxos\nworkload: {mix: {read: 90, write: 10}}\n";
     assert_eq!(mix(file, "workload.mix.write=5"), [90, 5, 0]);
-    // Whoever writes a whole map gives all weights.
+    // An explicit map replaces all weights.
     assert_eq!(mix("target: paxos\n", "workload.mix={read: 7}"), [7, 0, 0]);
 }
 
@@ -264,8 +264,7 @@ fn faults_can_be_written_in_many_ways() {
     faults("{kinds: [delay, crash], delay: 30ms, crash: [all, n1, [n2, n3]], clients: split}");
 }
 
-/// Every kind can be scripted and planned; each survives being written; and what a file can say of
-/// its measure is what it means.
+/// Every kind can be scripted and planned, survives a round trip and has its parameters parsed correctly.
 #[test]
 fn every_kind_of_fault_is_said_and_read() {
     for (kind, _) in Kind::ALL {
@@ -328,7 +327,7 @@ fn every_kind_of_fault_is_said_and_read() {
     }
 }
 
-/// What a list of scripted faults is read as, having survived being written.
+/// Parses scripted faults and checks their round trip.
 fn script(faults: &str) -> Vec<Timed> {
     let text = format!("target: paxos\nworkload: lock\nfaults:\n{faults}\n");
     let scenario = parse(&text, "test.yaml", &[]).unwrap_or_else(|error| panic!("{error}"));
@@ -339,7 +338,7 @@ fn script(faults: &str) -> Vec<Timed> {
     }
 }
 
-/// When each fault of a script begins, in words.
+/// Describes the start condition of each fault in a script.
 fn begins(faults: &str) -> Vec<String> {
     let words = |timed: &Timed| match &timed.when {
         None => format!("at {:?}", timed.at),
@@ -589,7 +588,7 @@ fn file_names_become_names() {
     assert!(name(&"x".repeat(500)).len() <= 64);
 }
 
-/// Whatever the text, an answer comes soon, and errors can be shown.
+/// Asserts that parsing finishes quickly and that any error is printable.
 fn survives(text: &str) {
     let begun = Instant::now();
     if let Err(error) = parse(text, "fuzz.yaml", &[]) {

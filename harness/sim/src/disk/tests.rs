@@ -7,12 +7,12 @@ use std::fmt::Debug;
 use duress_core::seed::Seed;
 use duress_target_api::wal::{self, Damage, Recovered};
 
-/// Records that are numbers.
+/// A store whose records are numbers.
 #[derive(Default)]
 struct Numbers {
     kept: BTreeMap<u32, u64>,
     next: u32,
-    /// Torn ends are taken for parts of the log.
+    /// Simulates a bug: a torn tail is treated as part of the log.
     careless: bool,
 }
 
@@ -34,7 +34,7 @@ impl Store for Numbers {
     }
 
     fn free(&mut self, what: Held) {
-        self.kept.remove(&what.0).expect("it is freed once");
+        self.kept.remove(&what.0).expect("a record is freed only once");
     }
 
     fn size(&self, _: &Held) -> usize {
@@ -61,11 +61,11 @@ impl Logs for Numbers {
     }
 }
 
-/// What a starting node finds: its records, unless the log is damaged. Nothing else is kept.
+/// Recovers the log and returns its records unless it is damaged. Asserts that no record leaked.
 fn start(disk: &mut Disk, logs: &mut Numbers) -> (Left, Option<Vec<u64>>) {
     let left = disk.start(logs);
     let truth = disk.truth.as_ref().map_or(0, Vec::len);
-    assert_eq!(logs.kept.len(), disk.log.len() + truth, "what is not needed is freed");
+    assert_eq!(logs.kept.len(), disk.log.len() + truth, "unused records must be freed");
     (left, (left != Left::Damaged).then(|| disk.records().map(|held| logs.kept[&held.0]).collect()))
 }
 
@@ -90,8 +90,7 @@ fn reordering_leaves_a_hole_in_front_of_later_records() {
     }
 }
 
-/// Writes at random, with records that tell their number, then loses power or the process at
-/// some moment, and starts again.
+/// Writes numbered records at random, then loses power or kills the process, and recovers.
 fn crash(seed: u64, power: bool) -> (Left, Vec<u64>, u64, u64) {
     let decide = |what: u64, number: u64| Seed(seed).decide(&[what, number]);
     let (mut disk, mut logs) = (Disk::default(), Numbers::default());
@@ -139,7 +138,7 @@ fn a_crash_never_takes_what_was_durable_and_never_makes_anything_up() {
     assert_eq!(seen.get(&(false, Left::Torn.words())), None);
 }
 
-/// Where the next record goes is for the machine to say.
+/// The machine's log reader decides where the next record goes.
 #[test]
 fn what_is_written_behind_a_torn_end_can_not_be_read() {
     let mut lost = 0;
@@ -171,7 +170,7 @@ fn a_flipped_bit_ahead_of_a_durable_mark_is_found_at_the_start() {
         disk.corrupt(Seed(seed).decide(&[1]), &mut logs);
         match start(&mut disk, &mut logs) {
             (Left::Damaged, None) => damaged += 1,
-            // Damage to the last record can't be told from a torn one.
+            // Corruption of the last record is indistinguishable from a torn write.
             (_, Some(records)) => assert_eq!(records, (0..9).collect::<Vec<_>>()),
             other => panic!("{other:?}"),
         }
@@ -179,7 +178,7 @@ fn a_flipped_bit_ahead_of_a_durable_mark_is_found_at_the_start() {
     assert!(damaged > 150, "{damaged} of 200");
 }
 
-/// A disk with so many records, synced one by one.
+/// A disk with `records` records, each synced separately.
 fn with_records(records: u64) -> (Disk, Numbers) {
     let (mut disk, mut logs) = (Disk::default(), Numbers::default());
     for record in 0..records {
@@ -209,7 +208,7 @@ fn what_a_lying_sync_covered_is_lost_with_the_power_unless_an_honest_one_follows
         sync(&mut disk, &mut logs);
         disk.rewrite(logs.all([7, 8]));
         sync(&mut disk, &mut logs);
-        // A process that is killed and started again sees it all the same.
+        // The data still survives a process restart.
         disk.kill(decision, &mut logs);
         assert_eq!(start(&mut disk, &mut logs).1, Some(vec![7, 8]));
         disk.mend(DiskHarm::SyncLies);
@@ -235,7 +234,7 @@ fn a_flipped_bit_is_found_at_the_start_and_is_gone_when_it_is_mended_or_overwrit
                 disk.mend(DiskHarm::BitFlip);
                 assert_eq!(start(&mut disk, &mut logs).1, Some((0..10).collect()));
             }
-            // Damage to the last record can't be told from a torn one.
+            // Corruption of the last record is indistinguishable from a torn write.
             (_, Some(records)) => assert_eq!(records, (0..9).collect::<Vec<_>>()),
             other => panic!("{other:?}"),
         }
@@ -243,7 +242,7 @@ fn a_flipped_bit_is_found_at_the_start_and_is_gone_when_it_is_mended_or_overwrit
         disk.rewrite(logs.all([5, 6, 7]));
         sync(&mut disk, &mut logs);
         assert_eq!(start(&mut disk, &mut logs).1, Some(vec![5, 6, 7]));
-        // What replaced a log in one piece can't be torn, to its last record.
+        // An atomic rewrite can't be torn, so corruption is detected even in its last record.
         disk.harm(DiskHarm::BitFlip, Seed(seed).decide(&[3]), &logs);
         assert_eq!(start(&mut disk, &mut logs).1, None);
     }

@@ -1,4 +1,4 @@
-//! Faults of clocks: what they do to simulated hosts, and how it shows.
+//! Injects and verifies clock faults on simulated hosts.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::Measured;
 use crate::clock::Clock;
 use crate::state::Running;
 
-/// A second, in nanoseconds: over which rates are measured.
+/// The interval over which rates are measured, in nanoseconds.
 const SECOND: u64 = 1_000_000_000;
 
 /// One of a host's two clocks.
@@ -42,7 +42,7 @@ impl Hand {
 }
 
 impl Running<'_> {
-    /// Changes a host's clocks, or takes the change back; whatever waits for them there waits anew.
+    /// Injects or heals a clock fault and reschedules the host's timers.
     pub(super) fn skew(&mut self, host: usize, (clocks, change): (Clocks, ClockChange), heal: bool) {
         let now = self.s.now;
         match heal {
@@ -67,7 +67,7 @@ impl Running<'_> {
         }
     }
 
-    /// What waits for a host's clocks waits for other moments, after they have changed.
+    /// Reschedules a host's timers after its clocks changed.
     pub(super) fn waits_anew(&mut self, host: usize) {
         match host.checked_sub(self.plan.course.nodes.len()) {
             None => self.wait_anew(host as u16),
@@ -75,7 +75,7 @@ impl Running<'_> {
         }
     }
 
-    /// What a host's clocks show, against what is claimed of them; in figures, too.
+    /// Compares a host's clocks with the expected skew and records metrics.
     pub(super) fn measure_clocks(
         &self,
         clocks: Clocks,
@@ -91,7 +91,7 @@ impl Running<'_> {
             let on: Vec<ClockChange> =
                 in_force.iter().filter(|(clocks, _)| Hand::of(*clocks).contains(hand)).map(|(_, c)| *c).collect();
             let ahead = hand.ahead(clock, now);
-            // Over twice a strobe's period it is where it was.
+            // A strobe cancels out over two flips.
             let strobe = on.iter().rev().find_map(|change| match change {
                 ClockChange::Strobe { by, every } => Some((*by, nanos(*every).max(1))),
                 _ => None,
@@ -102,7 +102,7 @@ impl Running<'_> {
             let frozen = on.contains(&ClockChange::Freeze);
             let rate = |change: &ClockChange| if let ClockChange::Rate(ppm) = change { f64::from(*ppm) } else { 0.0 };
             let expected = if frozen { -1e6 } else { on.iter().map(rate).sum::<f64>().max(-1e6) };
-            // What a rate that is healed by now had gained is still there at the end.
+            // Drift accumulated under an already healed rate fault remains.
             let as_claimed = match (&on[..], strobe) {
                 ([], _) => ppm.abs() <= 1.0 && (ahead == 0 || *hand == Hand::Monotonic && ahead > 0),
                 ([ClockChange::Jump(by)], _) if stage == Stage::Start => {
@@ -120,7 +120,7 @@ impl Running<'_> {
         (words.join(", "), well)
     }
 
-    /// What is in force on a host's clocks.
+    /// The active clock faults of a host.
     fn changes_of(&self, host: &Host) -> Vec<(Clocks, ClockChange)> {
         self.harms_on(host)
             .filter_map(|(_, harm)| match harm {

@@ -1,4 +1,4 @@
-//! Counts which faults meet whom in which situation.
+//! Counts which faults hit which roles in which cluster states.
 
 use duress_fault::{Effect, LinkHarm, Resolved};
 use duress_target_api::Role;
@@ -19,7 +19,7 @@ impl Running<'_> {
         (0..self.plan.course.nodes.len()).map(|node| self.status(node).map(|status| status.role)).collect()
     }
 
-    /// Counts whom a fault meets in which situation.
+    /// Counts the roles that a fault hits, with the cluster's state.
     pub(super) fn cover(&mut self, resolved: &Resolved) {
         let nodes = self.plan.course.nodes.len();
         let roles = self.roles();
@@ -49,7 +49,7 @@ impl Running<'_> {
         }
     }
 
-    /// What the cluster is doing.
+    /// Describes the cluster's state.
     fn situation(&self, roles: &[Option<Role>]) -> &'static str {
         let any = |wanted: Role| roles.iter().flatten().any(|role| *role == wanted);
         let leaders = roles.iter().flatten().filter(|role| role.leads()).count();

@@ -1,4 +1,4 @@
-//! Faults of hosts: what they do to simulated nodes and client hosts, and how it shows.
+//! Injects and verifies host faults on simulated nodes and client hosts.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::node::Death;
 use crate::state::{Running, about};
 
 impl Running<'_> {
-    /// Does to one host what a fault does.
+    /// Injects a fault on one host.
     pub(super) fn strike(&mut self, fault: u64, host: usize, harm: HostHarm) {
         let nodes = self.plan.course.nodes.len();
         if let HostHarm::Clock { clocks, change } = harm {
@@ -40,7 +40,7 @@ impl Running<'_> {
         }
         let node = host as u16;
         match harm {
-            // Machines know no other end than a sudden one.
+            // State machines have no graceful shutdown.
             HostHarm::Kill | HostHarm::Shutdown | HostHarm::NewAddress | HostHarm::PowerLoss { .. } => {
                 self.s.nodes[host].crashed_by += 1;
                 // A simulated disk holds one log and no directories, so both disk models treat it alike.
@@ -65,7 +65,7 @@ impl Running<'_> {
         }
     }
 
-    /// Undoes it. Returns whether the host has to start.
+    /// Heals a fault on one host. Returns whether the node is now starting.
     pub(super) fn relieve(&mut self, fault: u64, host: usize, harm: HostHarm) -> bool {
         let nodes = self.plan.course.nodes.len();
         if let HostHarm::Clock { clocks, change } = harm {
@@ -94,7 +94,7 @@ impl Running<'_> {
         let state = &mut self.s.nodes[host];
         match harm {
             HostHarm::Kill | HostHarm::Shutdown | HostHarm::PowerLoss { .. } => state.crashed_by -= 1,
-            // Everybody is told of it out of band, before the node is up: nobody asks at the old one.
+            // All hosts learn the new address out of band before the node starts, so none uses the old one.
             HostHarm::NewAddress => {
                 state.crashed_by -= 1;
                 state.moves += 1;
@@ -126,7 +126,7 @@ impl Running<'_> {
         self.s.nodes[host].starting
     }
 
-    /// What the faults in force do to a host, each with its number.
+    /// The active faults on a host, with their numbers.
     pub(super) fn harms_on(&self, host: &Host) -> impl Iterator<Item = (u64, HostHarm)> {
         self.s.conductor.in_force().iter().filter_map(move |one| match one.resolved.effect {
             Effect::Hosts(harm) if one.is_standing() && one.resolved.hosts.contains(host) => Some((one.number, harm)),
@@ -134,7 +134,7 @@ impl Running<'_> {
         })
     }
 
-    /// The state of one host against what is claimed of it.
+    /// Compares a host's state with the expected state.
     pub(super) fn measure_host(
         &self,
         one: &InForce,
@@ -170,7 +170,7 @@ impl Running<'_> {
         }
     }
 
-    /// What is wrong with a node's disk, against what is claimed of it.
+    /// Verifies a fault on a node's disk.
     fn measure_disk(&self, harm: DiskHarm, host: usize, name: &Host) -> (String, bool) {
         let Some(disk) = self.s.nodes.get(host).map(|node| &node.disk) else {
             return (format!("{name} has no disk"), false);

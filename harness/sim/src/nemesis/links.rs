@@ -1,4 +1,4 @@
-//! Faults of links: what they do to the simulated network, and how it shows.
+//! Injects and verifies link faults in the simulated network.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::link_faults::Fate;
 use crate::plan::nanos;
 use crate::state::Running;
 
-/// Packets sent along each link of a fault to see what it does, and the size of most of them.
+/// The minimum number of probe packets per fault, and their default size.
 const PROBES: u64 = 400;
 const SIZE: u32 = 80;
-/// They are numbered from here on, so that they don't change what becomes of messages.
+/// The first sequence number of probes, chosen so that they don't affect the fate of messages.
 const FIRST_PROBE: u64 = 1 << 62;
 
-/// What probes along all links of a fault met.
+/// Probe results summed over a fault's links.
 #[derive(Default)]
 struct Met {
     sent: u64,
@@ -27,9 +27,9 @@ struct Met {
     twice: u64,
     reordered: u64,
     reset: u64,
-    /// The least and the greatest delay.
+    /// The minimum and maximum delay.
     later: Option<(u64, u64)>,
-    /// Links on which packets above and below a size were lost and arrived.
+    /// The number of links that dropped packets above the size limit and delivered the others.
     black_holes: u64,
 }
 
@@ -52,7 +52,7 @@ impl Running<'_> {
         resolved.links.iter().filter_map(ends).collect()
     }
 
-    /// Packets that were dropped or harmed on these links.
+    /// The number of packets that faults dropped or affected on these links.
     pub(super) fn harmed_on(&self, links: &[(usize, usize)]) -> u64 {
         let on = |(from, to): &(usize, usize)| {
             let link = self.s.links.link(*from, *to);
@@ -88,7 +88,7 @@ impl Running<'_> {
         }
     }
 
-    /// Links of a fault that are not open though nothing is known to cut them, or open though cut.
+    /// Lists a fault's links that are closed without an active cut, or open despite one.
     pub(super) fn wrong_links(&self, resolved: &Resolved) -> Vec<String> {
         let is_wrong = |(from, to): &(usize, usize)| {
             let flaps = self.s.links.harms.flaps(self.s.links.link(*from, *to));
@@ -130,7 +130,7 @@ impl Running<'_> {
             measured.insert(SmolStr::new_static(name), figure as f64);
         }
         let mut seen = String::new();
-        // A cut and a delay that is the same for all show without; nobody looks at probes at the end.
+        // Cuts and constant delays need no statistical probes, and neither do heals.
         let by_probes = !matches!(harm, LinkHarm::Cut | LinkHarm::Delay { shape: Shape::Constant, .. });
         if stage == Stage::Start && by_probes {
             let met = self.probe_links(&links, harm);
@@ -162,7 +162,7 @@ impl Running<'_> {
         self.s.conductor.in_force().iter().any(|other| cuts(other) && other.resolved.links.contains(&link))
     }
 
-    /// What packets along these links would meet at this moment.
+    /// Computes the fate of probe packets sent on these links now.
     fn probe_links(&self, links: &[(usize, usize)], harm: LinkHarm) -> Met {
         let mut met = Met::default();
         let harms = &self.s.links.harms;
@@ -186,18 +186,18 @@ impl Running<'_> {
     }
 }
 
-/// Packets to be sent, over all links, to see a share of them harmed.
+/// The total number of probes needed to observe this share.
 fn probes(share: Share) -> u64 {
     (20_000_000 / u64::from(share.parts().max(1))).clamp(PROBES, 20_000)
 }
 
-/// Whether what probes met is what a harm does, in words.
+/// Returns whether the probe results match the fault, and a description.
 fn judge(harm: LinkHarm, met: &Met, links: u64, silent: bool) -> (bool, String) {
     let sent = met.sent;
     let share = |count: u64, share: Share, what: &str| {
         let (all, p) = (sent as f64, share.of_one());
         let off = (count as f64 - all * p).abs();
-        // Others may harm the same link, so that more are.
+        // Other faults on the same link may raise the count.
         let good = count > 0 && (off <= 5.0 * (all * p * (1.0 - p)).sqrt() + 3.0 || count as f64 > all * p);
         (good, format!("{count} of {sent} datagrams {what}"))
     };

@@ -1,8 +1,7 @@
-//! The nemesis: obeys the [conductor](duress_scheduler), which has faults applied, measured and
-//! undone.
+//! The simulated nemesis executes the commands of the [fault scheduler](duress_scheduler): it injects, verifies and
+//! heals faults.
 //!
-//! The evidence is found by looking at what the faults act upon, not at what the nemesis believes
-//! to have done.
+//! Evidence comes from the state that faults act on, not from the nemesis's own bookkeeping.
 
 mod clocks;
 mod coverage;
@@ -29,15 +28,14 @@ impl Running<'_> {
         names.into_iter().position(|host| host == name)
     }
 
-    /// What is seen of the cluster at this moment.
+    /// The current state of the cluster, for the fault scheduler.
     fn sight(&self) -> Sight {
         let leads = |status: duress_target_api::Status| status.role.leads().then_some(status.term);
         let nodes = self.s.nodes.iter().map(|node| NodeSight { runs: node.up(), leads: node.report.and_then(leads) });
         Sight { nodes: nodes.collect(), holder: self.holder() }
     }
 
-    /// Does what the conductor orders, one after the other, and what follows from each before the
-    /// next.
+    /// Executes the fault scheduler's commands in order, each with its follow-up commands.
     pub(crate) fn follow(&mut self, orders: Vec<Order>) {
         for order in orders {
             self.obey(order);
@@ -72,7 +70,7 @@ impl Running<'_> {
         self.check_healed();
     }
 
-    /// Applies a fault; returns what was not as it should be before.
+    /// Injects a fault. Returns the problems that existed beforehand.
     fn apply(&mut self, number: u64, resolved: &Resolved) -> Vec<String> {
         self.cover(resolved);
         let harmed_before = self.harmed_on(&self.links_of(resolved));
@@ -93,7 +91,7 @@ impl Running<'_> {
         resolved.hosts.iter().filter_map(|host| self.host(host)).collect()
     }
 
-    /// Undoes a fault; returns the nodes that start because of it.
+    /// Heals a fault. Returns the nodes that start as a result.
     fn undo(&mut self, number: u64) -> Vec<usize> {
         let Some(resolved) = self.s.conductor.fault(number).map(|one| one.resolved.clone()) else { return Vec::new() };
         match resolved.effect {
@@ -109,7 +107,7 @@ impl Running<'_> {
         }
     }
 
-    /// A node has started, or will not: faults that wait for it to be healed go on.
+    /// Notifies the heals that wait for a node that it has started or will not start.
     pub(crate) fn node_is_back(&mut self, node: u16, well: bool) {
         let place = usize::from(node);
         if well && self.s.nodes[place].up() {
@@ -127,13 +125,13 @@ impl Running<'_> {
         self.record(EventKind::Fault(event));
     }
 
-    /// What is not as it should be before a fault is applied.
+    /// Lists the problems that exist before a fault is injected.
     fn measure_before(&self, resolved: &Resolved) -> Vec<String> {
         let mut wrong = self.wrong_links(resolved);
         if resolved.links.is_empty() {
             for node in self.victims(resolved).into_iter().filter(|host| *host < self.plan.course.nodes.len()) {
                 let state = &self.s.nodes[node];
-                // One that another fault holds down is as it should be.
+                // A node that another fault keeps down is not a problem.
                 if !state.up() && state.crashed_by == 0 && !state.starting && !state.halted {
                     wrong.push(format!("the process of {} is gone", self.plan.course.nodes[node]));
                 }
@@ -142,7 +140,7 @@ impl Running<'_> {
         wrong
     }
 
-    /// Looks at what a stage of a fault claims.
+    /// Verifies one stage of a fault.
     fn measure(&mut self, one: &InForce, stage: Stage) -> Found {
         let harm = match one.resolved.effect {
             Effect::Links(harm) => return self.measure_links(one, harm, stage),

@@ -1,6 +1,5 @@
-//! Faults of processes that strike more than once, or leave them too little: crash loops, slow
-//! client hosts, too little memory, too few descriptors. (Nodes that are slow find their turns by
-//! themselves.)
+//! Recurring and resource faults of processes: crash loops, throttled client hosts, and memory and descriptor limits.
+//! Throttled nodes are handled where their inputs are delivered.
 
 use std::time::Duration;
 
@@ -17,11 +16,11 @@ use crate::node::Death;
 use crate::plan::nanos;
 use crate::state::Running;
 
-/// How long a slice of the processor's time is.
+/// The length of a CPU time slice.
 const SLICE_NANOS: u64 = SLICE.as_nanos() as u64;
 
 impl Running<'_> {
-    /// Does to a node what a fault does, if it is one of these.
+    /// Injects a fault on a node, if it is of a kind that this module handles.
     pub(super) fn strike_process(&mut self, fault: u64, node: u16, harm: HostHarm) {
         let wants = &mut self.s.nodes[usize::from(node)].wants;
         match harm {
@@ -34,7 +33,7 @@ impl Running<'_> {
             }
             HostHarm::Memory { .. } => {
                 wants.starving.push(fault);
-                // It may never want more; if it does, nobody knows when.
+                // The node hits the limit at a random time, or never.
                 let dies = self.plan.course.seed.derive("nemesis").decide(&[fault, u64::from(node), 0]);
                 if dies.chance(0.75) {
                     let lasts = self.plan.course.schedule.iter().find(|timed| timed.number == fault);
@@ -52,7 +51,7 @@ impl Running<'_> {
         }
     }
 
-    /// Undoes it.
+    /// Heals a fault on a node.
     pub(super) fn relieve_process(&mut self, fault: u64, node: u16, harm: HostHarm) {
         let wants = &mut self.s.nodes[usize::from(node)].wants;
         match harm {
@@ -69,7 +68,7 @@ impl Running<'_> {
         }
     }
 
-    /// Has the machine of a node be treated as the faults in force have it.
+    /// Applies the active message faults to a node's machine.
     fn tamper(&mut self, node: u16) {
         let (lies, stalls) = tampered(&self.s.nodes[usize::from(node)].wants.tampered);
         let seed = self.plan.course.seed.derive(&self.plan.course.nodes[usize::from(node)]);
@@ -92,7 +91,7 @@ impl Running<'_> {
         }
     }
 
-    /// A fault strikes a host once more, if it is still in force.
+    /// Lets a fault act on a host again, if it is still active.
     pub(crate) fn strikes_again(&mut self, fault: u64, host: u16) {
         let in_force = self.s.conductor.fault(fault).filter(|one| one.is_standing());
         let Some(Effect::Hosts(harm)) = in_force.map(|one| one.resolved.effect) else { return };
@@ -101,7 +100,7 @@ impl Running<'_> {
             HostHarm::Slow(_) => {
                 let Some(client) = usize::from(host).checked_sub(self.plan.course.nodes.len()) else { return };
                 let name = &self.plan.course.clients[client];
-                // Of several such faults the first one tells when its turns are.
+                // If throttles overlap, the first one drives the time slices.
                 let first = self.harms_on(name).find(|(_, harm)| matches!(harm, HostHarm::Slow(_)));
                 match first.is_some_and(|(number, _)| number == fault) {
                     true => self.slow_client(fault, client),
@@ -112,7 +111,7 @@ impl Running<'_> {
         }
     }
 
-    /// A crash loop ends a life of a node, and begins another.
+    /// Kills and restarts a node in a crash loop.
     pub(super) fn ends_life(&mut self, fault: u64, node: u16) {
         let state = &mut self.s.nodes[usize::from(node)];
         if state.up() || state.starting {
@@ -122,13 +121,13 @@ impl Running<'_> {
         if self.s.nodes[usize::from(node)].crashed_by == 0 {
             self.start_node(node);
         }
-        // Those who wait for its earlier start needn't any longer.
+        // Release the heals that were waiting for the previous start.
         self.node_is_back(node, true);
         let orders = self.s.conductor.struck(fault, node.into(), self.s.now);
         self.follow(orders);
     }
 
-    /// A node wants more memory than it may have.
+    /// Kills a node that has exceeded its memory limit.
     fn starves(&mut self, node: u16) {
         let state = &self.s.nodes[usize::from(node)];
         if !state.up() || state.stopped {
@@ -143,7 +142,7 @@ impl Running<'_> {
         self.node_is_back(node, true);
     }
 
-    /// What shows of such a fault; `None` if nothing does but that the process runs.
+    /// Verifies a fault of this module. Returns `None` if only the process state can be checked.
     pub(super) fn measure_wants(
         &self,
         one: &InForce,
@@ -192,7 +191,7 @@ impl Running<'_> {
         })
     }
 
-    /// Whether the cluster itself has shut a node off, or it has ended by itself.
+    /// Whether a node was fenced or exited by itself.
     pub(super) fn is_shut_off(&self, node: usize) -> bool {
         self.s.conductor.down_by(node).is_some()
     }

@@ -1,4 +1,4 @@
-//! Equal seeds give equal runs: in another process, on another thread, in used memory.
+//! Equal seeds give equal runs across processes, threads and reused simulators.
 
 use std::process::Command;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use crate::support::*;
 use duress_core::seed::Seed;
 use duress_sim::{Crash, SimPlan, Transport};
 
-/// Seeds compared.
+/// The number of seeds compared.
 const SEEDS: u64 = 200;
-/// Set in the process that is compared with.
+/// Set in the child process.
 const OTHER_PROCESS: &str = "DURESS_SIM_HASHES";
 
 fn plan(seed: u64) -> SimPlan {
@@ -24,8 +24,7 @@ fn plan(seed: u64) -> SimPlan {
     plan
 }
 
-/// The trace hashes of all seeds, and what the histories say, each from a world that was used
-/// before for the seeds ahead of it.
+/// The trace hash and history hash of each seed, all from one reused simulator.
 fn hashes(seeds: impl Iterator<Item = u64>) -> Vec<(u64, u64)> {
     let mut world = paxos_world();
     seeds
@@ -35,7 +34,7 @@ fn hashes(seeds: impl Iterator<Item = u64>) -> Vec<(u64, u64)> {
             let run = world.run(&plan, &config, &mut *registers(&plan, 60));
             let mut history = Vec::new();
             for event in &run.events {
-                duress_core::history::jsonl::write(event, &mut history).expect("memory takes every event");
+                duress_core::history::jsonl::write(event, &mut history).expect("writing to a Vec can't fail");
             }
             (run.trace_hash, Seed(0).derive(&String::from_utf8_lossy(&history)).0)
         })
@@ -50,7 +49,7 @@ fn other_processes_and_threads_see_the_same() {
         println!("hashes: {text}");
         return;
     }
-    // Distinct seeds are distinct runs, or the comparison would say nothing.
+    // The comparison is meaningful only if distinct seeds give distinct runs.
     let distinct: std::collections::BTreeSet<_> = here.iter().collect();
     assert_eq!(distinct.len(), here.len());
 
@@ -88,7 +87,7 @@ fn watching_changes_nothing() {
     let watched = world.run_watched(&plan, &config, &mut *registers(&plan, 60), &mut watch);
     assert_eq!(unwatched.trace_hash, watched.trace_hash);
     assert_eq!(unwatched.events, watched.events);
-    assert!(seen > 100, "{seen} happenings");
+    assert!(seen > 100, "{seen} events");
 }
 
 #[test]

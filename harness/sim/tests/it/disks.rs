@@ -1,4 +1,4 @@
-//! Broken disks: what a cluster that syncs must stand, and what it can't.
+//! The disk faults that a correctly syncing cluster must tolerate, and those that it can't.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ fn paxos_stands_disks_that_fail_and_power_that_is_lost() {
         assert_ne!(results.verdict, Verdict::Invalid, "{}", explain(seed, &run, &results));
         valid += u64::from(results.verdict == Verdict::Valid);
     }
-    // A fault may find every host that it could hit down already.
+    // All of a fault's candidate hosts may already be down.
     assert!(valid * 10 >= SEEDS * 7, "{valid} of {SEEDS} valid");
 }
 
@@ -63,7 +63,7 @@ fn disks_that_all_lie_lose_what_was_acknowledged_when_the_power_fails() {
         let power = timed(2, 1500, 200, Selector::All, HostHarm::power_loss(false));
         let (_, results) = run(seed, 3, vec![lies.clone(), power.clone()]);
         lost += u64::from(results.verdict == Verdict::Invalid);
-        // Neither does harm without the other.
+        // Neither fault loses data on its own.
         for schedule in [vec![lies], vec![power]] {
             let (run, results) = run(seed, 3, schedule);
             assert_eq!(results.verdict, Verdict::Valid, "{}", explain(seed, &run, &results));
@@ -92,6 +92,6 @@ fn a_damaged_node_stays_away_until_it_is_mended() {
         });
         away += u32::from(restarted == Some(false));
     }
-    // A flip in the last record can't be told from a torn one, and is cut off.
+    // A flip in the last record looks like a torn write and is truncated.
     assert!(away >= 15, "it started in spite of its damage in {} of 20 runs", 20 - away);
 }

@@ -1,4 +1,4 @@
-//! Whole runs of the bundled service: what must hold holds, and what must break breaks.
+//! Full runs of the bundled service: correct configurations pass and incorrect ones are caught.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn plan(seed: u64, nodes: usize, seconds: u64) -> SimPlan {
     SimPlan::new(nodes, 5, Duration::from_secs(seconds), Seed(seed))
 }
 
-/// A network that loses, repeats and reorders.
+/// A network that loses, duplicates and reorders messages.
 fn rough() -> Network {
     let spike = Duration::from_millis(80);
     let mut network = Network { transport: Transport::Datagram, loss: 0.02, duplicate: 0.05, ..Network::default() };
@@ -27,7 +27,7 @@ fn rough() -> Network {
     network
 }
 
-/// Every run must come to its end and none may be invalid; nearly all must be valid.
+/// Asserts that every run completes, none is invalid and at least 90% are valid.
 fn must_hold(seeds: u64, mut run: impl FnMut(u64) -> (SimRun, Results)) {
     let mut valid = 0;
     let mut last_doubt = String::new();
@@ -216,7 +216,7 @@ fn a_power_loss_tears_records_and_a_start_finds_out() {
     assert_eq!(found.get("with a damaged log"), None, "a torn batch is no damage: {found:?}");
 }
 
-/// A holder stands still past its lease, in the middle of its work.
+/// Pauses a lock holder in its critical section until its lease has expired.
 fn paused_holder(seed: u64, fencing: bool) -> (SimRun, Results) {
     let mut world = quorum_world();
     let mut plan = plan(seed, 3, 8);

@@ -1,5 +1,4 @@
-//! What faults of links do to simulated clusters: every harm is proven, none makes the bundled
-//! service break a promise, and each has the effect that it is there for.
+//! Simulated link faults are verified, have their intended effect and don't violate the bundled service's guarantees.
 
 use std::time::Duration;
 
@@ -51,7 +50,7 @@ fn paxos_run(plan: &SimPlan) -> SimRun {
     )
 }
 
-/// Judged, and every fault proven at its start and its end.
+/// Asserts that the run is valid and every injection and heal was verified.
 fn is_valid(run: &SimRun, what: &str) {
     let results = judge(run, &register_options(), true);
     assert_eq!(results.verdict, Verdict::Valid, "{what}: {results:?}");
@@ -85,7 +84,7 @@ fn all_harms_together_break_no_promise_and_replay() {
     }
 }
 
-/// Operations that ended well while the fault was in force.
+/// The number of operations that succeeded while the fault was active.
 fn served(run: &SimRun) -> usize {
     let during = |nanos: u64| (1_200_000_000..2_500_000_000).contains(&nanos);
     let began = run
@@ -100,7 +99,7 @@ fn served(run: &SimRun) -> usize {
         .count()
 }
 
-/// Each harm at its worst, on all links of a node and between the sides, hurts.
+/// A severe fault of each kind on the primary's links reduces throughput.
 #[test]
 fn harms_have_effects() {
     let whole: usize = (0..5).map(|seed| served(&paxos_run(&plan(seed, Transport::Stream, Vec::new())))).sum();

@@ -1,5 +1,5 @@
-//! Faults of processes in the simulator: crash loops, slow hosts, too little memory, too few
-//! descriptors. What each does shows in the history, and ends with it.
+//! Simulated crash loops, throttling, and memory and descriptor limits. Each fault's effect appears in the history and
+//! ends when it heals.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ fn a_crash_loop_ends_many_lives_and_the_cluster_stands_it() {
     for seed in 0..10 {
         let harm = HostHarm::CrashLoop { every: 20 * MS };
         let run = run(seed, vec![on(n1(), harm, 500 * MS, 400 * MS)]);
-        // One at its start, and one every 20 ms, also while it starts up.
+        // One kill at the start and one every 20 ms, including during startup.
         assert_eq!(evidence(&run, 1, Stage::End).measured["lives_n1"], 20.0);
     }
 }
@@ -92,7 +92,7 @@ fn without_descriptors_connections_go_on_and_none_is_made() {
     let none = on(Selector::All, HostHarm::Descriptors { spare: 0 }, from, to - from);
     let run = |schedule| run_for(3, Duration::from_secs(4), schedule);
     let alone = run(vec![none.clone()]);
-    assert!(succeeded(&alone, from, to) > 100, "what is connected serves on");
+    assert!(succeeded(&alone, from, to) > 100, "existing connections keep working");
     // The nodes' connections are broken by a partition, and can't be made again after it.
     let links = (1..=3).flat_map(|a| (1..=3).map(move |b| (format!("n{a}").into(), format!("n{b}").into())));
     let grudge = Grudge::Links { links: links.filter(|(a, b)| a != b).collect(), one_way: false };
@@ -100,7 +100,7 @@ fn without_descriptors_connections_go_on_and_none_is_made() {
     let cut = Timed::new(2, from, 1500 * MS, cut);
     let both = run(vec![none, cut.clone()]);
     let healed = from + cut.lasts + 200 * MS;
-    assert_eq!(succeeded(&both, healed, to), 0, "nobody can connect");
+    assert_eq!(succeeded(&both, healed, to), 0, "no node can reconnect");
     assert!(succeeded(&both, to + 300 * MS, 4000 * MS) > 100, "with descriptors they can");
     assert!(succeeded(&run(vec![cut]), healed, to) > 100, "it wasn't the partition");
 }
@@ -125,7 +125,7 @@ fn a_suspension_is_proven_by_clocks_that_stand_until_the_last_one_is_over() {
     for fault in [1, 2] {
         assert!([Stage::Start, Stage::End].into_iter().all(|stage| evidence(&run, fault, stage).proven), "{fault}");
     }
-    assert!(evidence(&run, 2, Stage::End).measured.is_empty(), "they still stand");
+    assert!(evidence(&run, 2, Stage::End).measured.is_empty(), "the clocks are still suspended");
     let behind = evidence(&run, 1, Stage::End).measured["behind_ms_n1"];
     assert!((399.0..=401.0).contains(&behind), "{behind}");
 }

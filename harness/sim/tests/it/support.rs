@@ -1,4 +1,4 @@
-//! The bundled service, run in the simulator and judged.
+//! Helpers that simulate the bundled service and check its histories.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -86,7 +86,7 @@ fn result(reply: &api::Reply, op: &Op) -> Value {
     }
 }
 
-/// What an operation asks of the service.
+/// Converts a history operation to a service operation.
 fn asked(op: &Op) -> api::Op {
     let number = |name| op.value.get(name).and_then(Value::as_u64).unwrap();
     let lease = || Duration::from_millis(number("lease-ms"));
@@ -142,7 +142,7 @@ impl<M: Bundled> Service<M> for Kv {
     }
 }
 
-/// The generator of a register workload of about so many operations over the plan's time.
+/// A register workload with about `ops` operations over the plan's time.
 pub fn registers(plan: &SimPlan, ops: u64) -> Box<dyn Generator> {
     let rate = ops as f64 / plan.course.time.as_secs_f64();
     let options = [("keys", 2.into()), ("ops_per_key", 60.into()), ("rate", rate.into())];
@@ -156,7 +156,7 @@ pub fn workload(plan: &SimPlan, chosen: &Chosen) -> Box<dyn Generator> {
     )
 }
 
-/// What a run is judged by.
+/// Runs the workload's checkers and the standard ones.
 pub fn judge(run: &SimRun, chosen: &Chosen, leads: bool) -> Results {
     let checkers = duress_catalog::of_a_run(chosen.judges(), leads, 1);
     let run = Run::new(&run.events, false).expect("a simulated history is well formed");
@@ -223,7 +223,7 @@ pub fn all_faults(plan: &SimPlan, leads: bool) -> Vec<Timed> {
     faults
 }
 
-/// Says everything about a run that went wrong.
+/// Describes a failed run.
 pub fn explain(seed: u64, run: &SimRun, results: &Results) -> String {
     let reports: Vec<String> = results
         .reports
@@ -238,7 +238,7 @@ pub fn complete(run: &SimRun) -> bool {
     matches!(run.ended, Ended::Complete { converged: true, .. })
 }
 
-/// A world, and a fleet of the service for it.
+/// A simulator with the service's machines.
 pub struct Cluster<M: Bundled> {
     pub world: World,
     pub service: Kv,
@@ -250,7 +250,7 @@ impl<M: Bundled> Cluster<M> {
         Cluster { world: World::new(), service, fleet: None }
     }
 
-    /// A fleet with this configuration, in used memory.
+    /// Reconfigures the machines, reusing their allocations.
     fn configured<'a>(fleet: &'a mut Option<Typed<M, Kv>>, config: &M::Config, service: &Kv) -> &'a mut Typed<M, Kv> {
         let fleet = fleet.get_or_insert_with(|| Typed::new(config.clone(), service.clone()));
         fleet.configure(config.clone(), service.clone());

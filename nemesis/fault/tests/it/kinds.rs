@@ -1,4 +1,4 @@
-//! The kinds of faults and their typical measures.
+//! Fault kinds and their default effects.
 
 use std::collections::BTreeSet;
 

@@ -24,7 +24,7 @@ fn cut(grudge: Grudge, view: &View, seed: u64, key: u64) -> Resolved {
     Fault::from(grudge).resolve(view, Seed(seed), key).expect("resolvable")
 }
 
-/// Whom each node sees: both directions open.
+/// The nodes that `node` can reach in both directions.
 fn sees(view: &View, resolved: &Resolved, who: &Host) -> BTreeSet<Host> {
     let open = |a: &Host, b: &Host| !resolved.links.contains(&(a.clone(), b.clone()));
     view.nodes.iter().filter(|other| *other == who || (open(who, other) && open(other, who))).cloned().collect()
@@ -80,7 +80,7 @@ proptest! {
         prop_assume!(nodes >= grudge.least_nodes());
         let resolved = cut(grudge.clone(), &view, seed, key);
         let seen: Vec<BTreeSet<Host>> = view.nodes.iter().map(|node| sees(&view, &resolved, node)).collect();
-        // The largest set of nodes of which each sees each, by trying all sets.
+        // Find the largest fully connected set by brute force.
         let connected = |set: u32| {
             (0..nodes).filter(|i| set >> i & 1 == 1).all(|i| {
                 (0..nodes).filter(|j| set >> j & 1 == 1).all(|j| seen[i].contains(&view.nodes[j]))
@@ -255,7 +255,7 @@ fn links_between_roles_are_those_of_the_moment() {
     assert_eq!(both.links.len(), 8);
     let client = cut(between(Selector::Names(vec!["c1".into()]), Selector::Primary, true), &view, 1, 1);
     assert_eq!(client.what, "partition: c1 -> n4 (links)");
-    // Those drawn are never drawn from the other group.
+    // Random picks avoid the other group.
     for key in 0..50 {
         for (from, to, links) in [
             (Selector::One, Selector::One, 1),

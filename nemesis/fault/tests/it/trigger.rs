@@ -1,4 +1,4 @@
-//! What fires a trigger and what doesn't, against a plain account of the same story.
+//! Tests of triggers, including a comparison with a naive oracle.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +23,7 @@ fn what_is_so_already_does_not_become_so() {
     assert_eq!(lookout.role("n2", "backup", false, 1), [0_u64; 0]);
     assert_eq!(lookout.role("n2", "primary", true, 2), [2]);
     assert_eq!(lookout.role("n1", "backup", false, 2), [0_u64; 0]);
-    assert_eq!(lookout.role("n1", "primary", true, 3), [1], "it has become so again");
+    assert_eq!(lookout.role("n1", "primary", true, 3), [1], "n1 became primary again");
     assert_eq!(lookout.role("n1", "primary", true, 3), [0_u64; 0]);
     assert!(lookout.is_idle());
 }
@@ -34,7 +34,7 @@ fn a_leader_of_the_next_term_has_become_one_anew() {
     lookout.begin();
     assert_eq!(lookout.role("n1", "leader", true, 1), [0_u64; 0]);
     assert_eq!(lookout.role("n2", "follower", false, 1), [0_u64; 0]);
-    assert_eq!(lookout.role("n2", "follower", false, 2), [0_u64; 0], "a follower follows on");
+    assert_eq!(lookout.role("n2", "follower", false, 2), [0_u64; 0], "a follower's new term is not a role change");
     assert_eq!(lookout.role("n1", "leader", true, 2), [1]);
     assert_eq!(lookout.waiting().collect::<Vec<_>>(), [2]);
 }
@@ -124,7 +124,7 @@ const PARTS: [(&str, bool, Part); 4] = [
 ];
 
 proptest! {
-    /// Each trigger fires exactly once, at the nth change that it is about.
+    /// Each trigger fires exactly once, at the nth matching change.
     #[test]
     fn the_nth_change_fires(
         story in prop::collection::vec((0usize..3, 0usize..4, 0u64..3), 0..60),

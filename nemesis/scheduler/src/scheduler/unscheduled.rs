@@ -1,30 +1,28 @@
-//! Faults that nobody scheduled: nodes that were shut off or ended, and the operator who starts
-//! them again.
+//! Unscheduled faults: fenced and exited nodes, and their repair.
 
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use smol_str::SmolStr;
 
 use crate::{Conductor, OPERATOR, Order, UNSCHEDULED, Wake};
 
-/// How a node came to have no process, other than by a fault of the schedule.
+/// The cause of an unscheduled outage of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Departure {
-    /// Another node had it shut off.
+    /// Another node fenced it.
     Fenced {
-        /// That node.
+        /// The requesting node.
         by: usize,
-        /// Whether its process was seen to be gone.
+        /// Whether the victim's process was confirmed gone.
         gone: bool,
     },
-    /// It ended, and nobody asked it to. That is no fault of ours: a run in which nodes die by
-    /// themselves is no clean run. The words say how.
+    /// The node exited unexpectedly, with a description. No injected fault explains this, so the run is not clean.
     Exit(String),
-    /// It ended for a good reason, which the words tell: its disk is broken.
+    /// The node exited for the given valid reason, such as a broken disk.
     Halt(String),
 }
 
 impl Departure {
-    /// The kind of the fault that it is taken for.
+    /// The fault kind under which the outage is recorded.
     pub fn kind(&self) -> &'static str {
         match self {
             Departure::Fenced { .. } => FENCE,
@@ -37,24 +35,22 @@ impl Departure {
 const FENCE: &str = "fence";
 const HALT: &str = "halt";
 
-/// What becomes of the wish of a node to have another one shut off.
+/// The decision on a fencing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
-    /// Nothing: the life that wished for it is over, and may itself have been ended by a fence.
+    /// Ignore the request: the requesting incarnation has ended, perhaps by being fenced itself.
     Void,
-    /// Nothing: there is no such node, or it is the one that asks.
+    /// The victim does not exist or is the requester.
     Nonsense,
-    /// The victim is down already, and the asker is told so.
+    /// The victim is already down; notify the requester.
     Told,
-    /// The victim is shut off, and then the asker is told.
+    /// Kill the victim, then notify the requester.
     ShutOff,
 }
 
 impl Fencing {
-    /// Decides about the wish of `asker`, of which the life that wished for it `lives` or not, to
-    /// have `victim` shut off, which `runs` or not. Nobody may be shut off or started between this
-    /// and what follows: of two nodes that fence each other one must win, and the winner must hear
-    /// of it before the loser may be back.
+    /// Decides a request to fence `victim`. No node may be fenced or started until the decision has been executed: if
+    /// two nodes fence each other, one must win, and the winner must be notified before the loser restarts.
     pub fn of(nodes: usize, asker: usize, lives: bool, victim: usize, runs: bool) -> Fencing {
         if !lives {
             Fencing::Void
@@ -68,11 +64,11 @@ impl Fencing {
     }
 }
 
-/// The faults that nobody scheduled.
+/// The state of the unscheduled faults.
 #[derive(Debug, Default)]
 pub(super) struct Unscheduled {
     count: u64,
-    /// Of each node, what keeps it down.
+    /// For each node, the number and kind of the fault that keeps it down.
     down_by: Vec<Option<(u64, &'static str)>>,
 }
 
@@ -81,7 +77,7 @@ impl Unscheduled {
         Unscheduled { count: 0, down_by: vec![None; nodes] }
     }
 
-    /// The number of another one.
+    /// Allocates a fault number.
     pub(super) fn next(&mut self) -> u64 {
         self.count += 1;
         UNSCHEDULED + self.count
@@ -93,15 +89,14 @@ impl Unscheduled {
 }
 
 impl Conductor {
-    /// A node has no process any more, by no fault of the schedule. It stays down until the operator
-    /// comes by.
+    /// Reports an unscheduled outage. The node stays down until it is repaired.
     pub fn left(&mut self, node: usize, how: Departure, now: u64) -> Vec<Order> {
-        // A fault has started it on a disk that is still broken: that is the same absence.
+        // A heal restarted the node on a disk that is still broken, so the same outage continues.
         if matches!(how, Departure::Halt(_)) && self.is_halted(node) && !self.in_force.is_empty() {
             return Vec::new();
         }
-        // The absence before this one is over, for it had a process again. That it doesn't serve is the
-        // repair's failure, unless somebody else has seen to that.
+        // The node had a process again, which ends its previous outage. That repair counts as failed unless fencing or
+        // an active fault explains the new outage.
         let excused = match how {
             Departure::Fenced { .. } => true,
             Departure::Halt(_) => !self.in_force.is_empty(),
@@ -130,7 +125,7 @@ impl Conductor {
         orders
     }
 
-    /// A node serves again that had been shut off or had ended, or has failed to.
+    /// Reports whether a fenced or exited node became ready after its restart.
     pub fn runs(&mut self, node: usize, serves: Result<(), String>) -> Vec<Order> {
         match serves {
             Ok(()) => self.absence_ends(node, true, format!("{} answers", self.nodes[node])),
@@ -151,8 +146,8 @@ impl Conductor {
         Order::Fault(FaultEvent { fault, stage, kind, what, hosts, links: Vec::new() })
     }
 
-    /// The operator comes by and starts what was shut off or had ended, unless faults are in force:
-    /// then it is their heal that brings the operator.
+    /// Restarts the fenced and exited nodes. Does nothing while faults are active, because their heal triggers the
+    /// repair.
     pub fn operator(&self) -> Vec<Order> {
         if !self.in_force.is_empty() {
             return Vec::new();
@@ -161,18 +156,17 @@ impl Conductor {
         nodes.map(|node| Order::Start { node }).collect()
     }
 
-    /// The number of the fault that a node's end is taken for, if it was shut off or has ended and
-    /// was not started since.
+    /// The fault number of a node's current unscheduled outage, if any.
     pub fn down_by(&self, node: usize) -> Option<u64> {
         self.unscheduled.down_by[node].map(|(fault, _)| fault)
     }
 
-    /// Whether that was because another node had it shut off.
+    /// Whether a node is down because it was fenced.
     pub fn is_fenced(&self, node: usize) -> bool {
         self.unscheduled.down_by[node].is_some_and(|(_, kind)| kind == FENCE)
     }
 
-    /// Whether that was because its disk was broken.
+    /// Whether a node is down because it halted, for example on a broken disk.
     pub fn is_halted(&self, node: usize) -> bool {
         self.unscheduled.down_by[node].is_some_and(|(_, kind)| kind == HALT)
     }

@@ -1,4 +1,4 @@
-//! A world that does nothing to nobody, and in which everything takes its time.
+//! A fake driver that injects nothing but takes random time for each command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use duress_core::seed::Seed;
 use duress_fault::{Effect, Host, HostHarm, Resolved, Timed};
 use duress_scheduler::{Conductor, Course, Departure, Found, NodeSight, Order, Sight, Wake};
 
-/// Something that the world did.
+/// An action that the driver performed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Seen {
     MainOver,
@@ -17,13 +17,13 @@ pub(crate) enum Seen {
     Struck { number: u64, node: usize },
 }
 
-/// Something that happens by itself.
+/// A scheduled event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Coming {
     Wake(Wake),
-    /// The world has something of its own happen.
+    /// A random cluster event occurs.
     Chance(u64),
-    /// A node that was told to start has.
+    /// A node has finished starting.
     Started(usize),
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct World {
     pub(crate) story: Vec<Seen>,
     pub(crate) records: Vec<Order>,
     pub(crate) last_record: u64,
-    /// Nothing happens by itself, and nothing takes time.
+    /// Disables random events and delays.
     quiet: bool,
     now: u64,
     calendar: BTreeSet<(u64, u64, Coming)>,
@@ -82,7 +82,7 @@ impl World {
         World { quiet: true, ..World::new(faults, seed, None) }
     }
 
-    /// One in which no node ever leads.
+    /// A quiet driver whose cluster never has a leader.
     pub(crate) fn leaderless(faults: Vec<Timed>, seed: u64) -> World {
         World { leads: vec![None; 5], ..World::quiet(faults, seed) }
     }
@@ -94,13 +94,13 @@ impl World {
         self.conductor = Conductor::new(&course);
     }
 
-    /// A number that the world has drawn.
+    /// Draws a number less than `below`.
     fn draw(&mut self, below: u64) -> u64 {
         self.count += 1;
         self.seed.decide(&[99, self.count]).below(below)
     }
 
-    /// Time passes while the world does something, unless it is a quiet one.
+    /// Advances time by a random amount, unless the driver is quiet.
     fn takes_time(&mut self) {
         if !self.quiet {
             self.now += self.draw(300_000_000);
@@ -138,7 +138,7 @@ impl World {
         let end = self.now + lasts.as_nanos() as u64;
         self.until(end);
         self.main_over();
-        // Nodes start, and what still waits is of no use any more.
+        // Let nodes start and stale timers expire.
         self.until(end + 20_000_000_000);
         self.end_hold();
         self.until(end + 60_000_000_000);
@@ -147,7 +147,7 @@ impl World {
         self.until(u64::MAX);
     }
 
-    /// Whatever is under way comes to its end.
+    /// Processes all remaining events.
     pub(crate) fn settle(&mut self) {
         self.until(u64::MAX);
     }
@@ -241,7 +241,7 @@ impl World {
     fn obey(&mut self, order: Order) -> Vec<Order> {
         match order {
             Order::Wait { at, wake } => {
-                assert!(at >= self.now, "a wait for what is over");
+                assert!(at >= self.now, "a timer is set in the past");
                 self.at(at, Coming::Wake(wake));
                 Vec::new()
             }
@@ -282,7 +282,8 @@ impl World {
             Order::Undo { number } => {
                 self.takes_time();
                 self.story.push(Seen::Undone { number });
-                let resolved = self.conductor.fault(number).map(|one| one.resolved.clone()).expect("it is in force");
+                let resolved =
+                    self.conductor.fault(number).map(|one| one.resolved.clone()).expect("the fault is active");
                 let mut awaiting = Vec::new();
                 for node in self.victims(&resolved) {
                     self.down.entry(node).or_default().remove(&number);

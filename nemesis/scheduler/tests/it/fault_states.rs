@@ -1,4 +1,4 @@
-//! Whatever a world does and however long it takes, every fault has one life, and a whole one.
+//! Every fault passes through its states exactly once, regardless of the driver's behaviour and timing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -63,12 +63,12 @@ fn schedule() -> impl Strategy<Value = Vec<Timed>> {
     })
 }
 
-/// Who must not be hit: those whom selectors, other than by name, pass over.
+/// Whether a fault must skip hosts that other faults keep down.
 fn passes_over(fault: &Fault) -> bool {
     matches!(fault, Fault::Hosts { .. })
 }
 
-/// What every story must be like.
+/// Checks the invariants of every run.
 fn check(world: &World) -> Result<(), TestCaseError> {
     let mut applied = BTreeSet::new();
     let mut undone = BTreeSet::new();
@@ -102,11 +102,11 @@ fn check(world: &World) -> Result<(), TestCaseError> {
             }
         }
     }
-    prop_assert_eq!(&applied, &undone, "what is applied is undone");
+    prop_assert_eq!(&applied, &undone, "every injected fault is healed");
     prop_assert_eq!(world.conductor.standing(), Standing::Nothing);
 
-    // On record: one start, one end, evidence of each, in this order; one that was given up has
-    // evidence of its start alone.
+    // The history has a start, an end and evidence for each, in order. An abandoned fault has evidence only for its
+    // start.
     let mut told: BTreeMap<u64, Vec<(&str, Stage, bool)>> = BTreeMap::new();
     for order in &world.records {
         match order {
@@ -156,8 +156,8 @@ proptest! {
         prop_assert_eq!(run(), run());
     }
 
-    /// Whom a fault hits is a function of its number and of what is seen: others don't matter that
-    /// hold nobody down.
+    /// A fault's targets depend only on its number and the cluster's state. Other faults matter only if they keep hosts
+    /// down.
     #[test]
     fn what_is_left_out_changes_nothing_else(seed: u64, number in 1u64..5) {
         let slow = |number| {
@@ -183,7 +183,7 @@ proptest! {
 #[test]
 fn a_fault_waits_for_whom_it_is_to_hit_and_is_given_up_at_last() {
     let fault = Timed::new(1, Duration::from_millis(100), Duration::from_millis(50), Fault::crash(Selector::Holder));
-    // It comes at 100 ms and has three seconds, unless the main phase is over sooner: here with its last look.
+    // The fault is due at 100 ms and waits three seconds, or until its last retry if the main phase ends sooner.
     for (main, given_up) in [(5, 3_100_000_000), (1, 995_000_000)] {
         let mut world = World::quiet(vec![fault.clone()], 1);
         world.run(Duration::from_secs(main));
@@ -215,7 +215,7 @@ fn a_planned_fault_that_finds_no_leader_hits_anybody_if_the_plan_could_have_draw
     assert_eq!(lives(cuts(vec![Grudge::PrimaryAlone])), 0);
 }
 
-/// What is on record of the faults that were not injected.
+/// The recorded evidence of the faults that were not injected.
 fn not_injected(world: &World) -> Vec<(u64, &str)> {
     let unproven = world.records.iter().filter_map(|order| match order {
         Order::Evidence(evidence) if evidence.stage == Stage::Start && !evidence.proven => {

@@ -1,4 +1,4 @@
-//! Who is held back while others must serve.
+//! Tests of the split into a quorum and unavailable nodes.
 
 use std::collections::BTreeSet;
 

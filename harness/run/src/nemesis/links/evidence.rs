@@ -1,25 +1,25 @@
-//! What is to be sent over harmed links, and what it shows. Pure.
+//! Plans the probe bursts for each link fault and evaluates their results. Performs no IO.
 
 use std::time::Duration;
 
 use duress_deploy_api::links::{ALL, Counters, Rule, Shape, Shots, Volley};
 use duress_fault::{Checksum, LinkHarm, Share};
 
-/// How long a datagram that should not arrive is waited for.
+/// How long to wait for a datagram before treating it as lost.
 pub(super) const SILENCE: Duration = Duration::from_millis(60);
-/// Bytes of a datagram where the size doesn't matter.
+/// The default datagram size, in bytes.
 const SIZE: usize = 64;
 /// Bytes that UDP, IP and Ethernet add to a datagram, and UDP and IP alone.
 const HEADERS: usize = 42;
 const IP_HEADERS: usize = 28;
-/// So many harmed datagrams are hoped for, to tell one share from another.
+/// The expected number of affected datagrams needed to estimate a probability.
 const HOPED_FOR: u64 = 20;
-/// So many are sent at least, and at most, over all links together.
+/// The minimum and maximum number of datagrams, summed over all links.
 const DATAGRAMS: (u64, u64) = (200, 20_000);
-/// The longest look at a flapping link.
+/// The maximum time spent observing a flapping link.
 const LONGEST_LOOK: Duration = Duration::from_secs(2);
 
-/// The rule of a link that does this and nothing else.
+/// The rule of a link that has only this fault.
 pub(super) fn rule_of(harm: &LinkHarm) -> Rule {
     let open = Rule::OPEN;
     match *harm {
@@ -40,7 +40,7 @@ pub(super) fn rule_of(harm: &LinkHarm) -> Rule {
     }
 }
 
-/// Frames that the harm was done to, of what a link counts.
+/// The number of frames that this kind of fault affected, according to a link's counters.
 pub(super) fn harmed(harm: &LinkHarm, counters: &Counters) -> u64 {
     match harm {
         LinkHarm::Cut => counters.dropped,
@@ -56,7 +56,7 @@ pub(super) fn harmed(harm: &LinkHarm, counters: &Counters) -> u64 {
     }
 }
 
-/// What becomes of a small probe on a link with this rule: it arrives, it doesn't, or nobody knows.
+/// Whether a small probe passes a link with this rule; `None` if that is unpredictable.
 pub(super) fn passes_probes(rule: &Rule) -> Option<bool> {
     let by_chance = rule.loss > 0
         || rule.corrupt > 0
@@ -67,23 +67,23 @@ pub(super) fn passes_probes(rule: &Rule) -> Option<bool> {
     if rule.drop { Some(false) } else { (!by_chance).then_some(true) }
 }
 
-/// How long a frame may take on a link with this rule.
+/// The maximum expected latency under this rule.
 pub(super) fn slowest(rule: &Rule) -> Duration {
     let reordered = if rule.reorder > 0 { rule.reorder_by } else { Duration::ZERO };
     rule.delay + 5 * rule.jitter + reordered
 }
 
-/// The least a frame takes.
+/// The minimum latency under this rule.
 pub(super) fn quickest(rule: &Rule) -> Duration {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     Duration::from_nanos(rule.shape.least(nanos(rule.delay), nanos(rule.jitter)))
 }
 
-/// Whether other harms on the link keep this one from being measured.
+/// Whether other faults on the link prevent measuring this one.
 pub(super) fn is_hidden(harm: &LinkHarm, rule: &Rule) -> bool {
     let other = |is_own: bool, is_there: bool| is_there && !is_own;
     rule.drop
-        // What is on its way when the link is cut again is dropped.
+        // Frames in flight are dropped when the link is cut again.
         || matches!(harm, LinkHarm::Flap { every } if 2 * slowest(rule) > *every)
         || other(matches!(harm, LinkHarm::Flap { .. }), rule.flap.is_some())
         || other(matches!(harm, LinkHarm::Bandwidth { .. }), rule.rate.is_some())
@@ -95,8 +95,7 @@ fn is_by_chance(harm: &LinkHarm) -> bool {
     matches!(harm, LinkHarm::Loss(_) | LinkHarm::Corrupt { .. })
 }
 
-/// What to send over `links` links to see a harm, volley by volley. `slowest` is how long a frame
-/// may take. Nothing: datagrams don't show it.
+/// The bursts that reveal a fault on `links` links with the given maximum latency. Empty if bursts can't reveal it.
 pub(super) fn shots(harm: &LinkHarm, links: usize, slowest: Duration) -> Vec<Shots> {
     let wait = SILENCE + slowest;
     let plain = Shots { count: 40, size: SIZE, every: Duration::ZERO, wait };
@@ -115,7 +114,7 @@ pub(super) fn shots(harm: &LinkHarm, links: usize, slowest: Duration) -> Vec<Sho
             vec![Shots { every, ..for_share(share) }]
         }
         LinkHarm::Bandwidth { rate } => {
-            // A tenth of a second's worth, which the queue before the link has room for.
+            // A tenth of a second of traffic, which fits in the link's queue.
             let bytes = (rate / 80).clamp(1000, 8 << 20) as usize;
             let size = if bytes < 10_000 { 200 } else { 1400 };
             vec![Shots { count: (bytes / size).max(4) as u32, size, wait: wait + Duration::from_millis(400), ..plain }]
@@ -131,7 +130,7 @@ pub(super) fn shots(harm: &LinkHarm, links: usize, slowest: Duration) -> Vec<Sho
     }
 }
 
-/// All links' volleys together.
+/// Burst results summed over all links.
 #[derive(Default)]
 struct Sum {
     sent: u32,
@@ -151,15 +150,15 @@ fn sum(volleys: &[Volley]) -> Sum {
     })
 }
 
-/// Whether `found` of `all` is what a probability gives, within five deviations and a few more.
+/// Whether `found` out of `all` is consistent with a probability, within five standard deviations plus three.
 fn is_share(found: u32, all: u32, probability: f64) -> bool {
     let (all, found) = (f64::from(all), f64::from(found));
     let expected = all * probability;
     found > 0.0 && (found - expected).abs() <= 5.0 * (expected * (1.0 - probability)).sqrt() + 3.0
 }
 
-/// What volleys show of a harm on links of these rules: in words, and whether it is as claimed; and
-/// figures. There is a volley for each link and each of the [`shots`].
+/// Evaluates the bursts on links with these rules. Returns whether they match the fault, a description and metrics.
+/// There is one result per link for each entry of [`plan_bursts`].
 pub(super) fn judge(
     harm: &LinkHarm,
     rules: &[Rule],
@@ -195,7 +194,7 @@ pub(super) fn judge(
         }
         LinkHarm::Reorder { .. } => {
             figures.push(("datagrams_overtaken", f64::from(total.overtaken)));
-            // The last ones have nobody after them, and on a busy machine some come together.
+            // Nothing can overtake the last datagrams, and a busy machine delivers some in batches.
             let share = one_of(|rule| rule.reorder);
             let good = total.overtaken > 0
                 && (is_share(total.overtaken, total.arrived, share)
@@ -230,15 +229,14 @@ pub(super) fn judge(
     (good, words, figures)
 }
 
-/// Delays of a distribution: the middle and the spread are what they should be. What is told is of the first link
-/// on which they are not.
+/// Checks the median and spread of the latencies. The description covers the first link that fails.
 fn judge_delay(rules: &[Rule], volleys: &[Volley], figures: &mut Vec<(&'static str, f64)>) -> (bool, String) {
     let mut good = false;
     let mut told = String::new();
     for (rule, volley) in rules.iter().zip(volleys) {
         let [low, middle, high] = [0.1, 0.5, 0.9].map(|share| volley.latency(share).unwrap_or_default());
         let least = volley.latency(0.0).unwrap_or_default();
-        // In jitters: the median above the delay, the tenth percentile below that, and from there to the ninetieth.
+        // In units of jitter: the median minus the delay, the median minus p10, and p90 minus p10.
         let (above, below, spread) = match rule.shape {
             Shape::Constant => (0.0, 0.0, 0.0),
             Shape::Uniform => (0.0, 0.8, 1.6),
@@ -247,7 +245,7 @@ fn judge_delay(rules: &[Rule], volleys: &[Volley], figures: &mut Vec<(&'static s
         };
         let expected = rule.delay + rule.jitter.mul_f64(above);
         let tolerance = rule.jitter.mul_f64(0.4);
-        // A busy machine makes many late, but not the quickest.
+        // A busy machine delays many datagrams, but not the fastest ones.
         let late = middle.min(low + rule.jitter.mul_f64(below)).saturating_sub(expected);
         good = volley.arrived() > 0
             && least >= quickest(rule)
@@ -269,7 +267,7 @@ fn judge_delay(rules: &[Rule], volleys: &[Volley], figures: &mut Vec<(&'static s
     (good, told)
 }
 
-/// No link carries more than its rate allows.
+/// Checks that no link exceeds its rate.
 fn judge_rate(
     rules: &[Rule],
     shots: &[Shots],

@@ -13,18 +13,17 @@ use crate::RunError;
 use crate::nemesis::throttle;
 use crate::nemesis::{Found, InForce, Nemesis, blocking};
 
-/// A node that is out of descriptors is tried with so many connections more than it has room for.
+/// How many connections to open beyond a node's free descriptors.
 const KNOCKS: u32 = 4;
-/// So long a node may take to confirm an order.
+/// How long a node may take to acknowledge a tamper command.
 const ANSWERS: Duration = Duration::from_secs(2);
-/// How often a measurement that contradicts the claim is repeated before it is believed: on a
-/// busy machine a slice of time may come late.
+/// How many times to try a measurement before accepting that it failed. Time slices can be late on a busy machine.
 const ATTEMPTS: usize = 4;
-/// With more room than this it isn't tried: the limit itself is evidence enough.
+/// With more spare descriptors than this, no connections are opened and the limit itself is the evidence.
 const MAX_SPARE: u32 = 64;
 
 impl Nemesis {
-    /// What is wrong with processes that a fault is about to hit.
+    /// Lists problems with the processes that a fault is about to affect.
     pub(in crate::nemesis) async fn wrong_processes(
         &self,
         resolved: &Resolved,
@@ -32,7 +31,7 @@ impl Nemesis {
     ) -> Vec<String> {
         let mut wrong = Vec::new();
         for host in &resolved.hosts {
-            // It runs, unless something else holds it down.
+            // The process must be running unless another fault keeps it down.
             let (claim, ok) = self.measure_state(host, &force.processes);
             if !ok {
                 wrong.push(claim);
@@ -75,11 +74,11 @@ impl Nemesis {
         found
     }
 
-    /// The state of one process against what is claimed of it.
+    /// Compares the state of a process with its expected state.
     fn measure_state(&self, host: &Host, force: &Force) -> (String, bool) {
         let state = self.cluster.process_state(host);
         let ok = if force.looping.contains_key(host) {
-            // It comes and goes.
+            // Any state is possible in a crash loop.
             true
         } else if force.crashed.contains_key(host) || self.is_halted(host) {
             state == ProcessState::Gone
@@ -98,7 +97,7 @@ impl Nemesis {
         self.cluster.node_index(host).is_some_and(|node| self.cluster.is_halted(node))
     }
 
-    /// What was measured of a host that a heal should have let run; or why something else keeps it from that.
+    /// Accepts a failed measurement after a heal if the node is down for another recorded reason.
     fn or_excused(&self, host: &Host, (words, ok): (String, bool)) -> (String, bool) {
         let node = self.cluster.node_index(host).filter(|_| !ok);
         match node.and_then(|node| self.cluster.why_down(node)) {
@@ -107,7 +106,7 @@ impl Nemesis {
         }
     }
 
-    /// Whether a node that may run again answers.
+    /// Verifies that a healed node becomes ready.
     async fn measure_return(&self, host: &Host, force: &Force) -> (String, bool) {
         if force.down().any(|down| down == host) {
             return self.or_excused(host, self.measure_state(host, force));
@@ -123,7 +122,7 @@ impl Nemesis {
         }
     }
 
-    /// Whether a node does to its messages what it was last told to, by its own word.
+    /// Verifies that a node has acknowledged its latest tamper command.
     async fn measure_tampering(
         &self,
         host: &Host,
@@ -160,7 +159,7 @@ impl Nemesis {
         )
     }
 
-    /// For which share of the time the processes of a fault's hosts run.
+    /// Measures the share of time for which the processes of a fault's hosts run.
     async fn measure_shares(self: &Arc<Self>, hosts: &[Host], force: &Force, stage: Stage) -> Found {
         let judged = |host, claim| if stage == Stage::End { self.or_excused(host, claim) } else { claim };
         let mut found = Found::default();
@@ -190,7 +189,7 @@ impl Nemesis {
         found
     }
 
-    /// How many lives of a node were ended.
+    /// Verifies a crash loop by its number of kills.
     async fn measure_lives(&self, host: &Host, force: &Force, stage: Stage, found: &mut Found) -> (String, bool) {
         if stage == Stage::Start {
             let ended = match force.looping.get(host) {
@@ -202,13 +201,13 @@ impl Nemesis {
         let ended = force.ended.get(host).copied().unwrap_or_default().lives;
         found.figure("lives", host, ended as f64);
         let (again, well) = self.measure_return(host, force).await;
-        // One that its disk has kept from starting had no more lives to end.
+        // A node whose disk prevents it from starting can be killed only once.
         let halted = self.cluster.node_index(host).is_some_and(|node| self.cluster.conducting.lock().is_halted(node));
         let enough = if halted { 1 } else { 2 };
         (format!("{host} was killed and seen gone {}; {again}", times(ended)), well && ended >= enough)
     }
 
-    /// What a node may have, by the kernel, against what is claimed.
+    /// Compares the limit that the kernel reports with the expected one.
     async fn measure_limit(
         self: &Arc<Self>,
         host: &Host,
@@ -237,7 +236,7 @@ impl Nemesis {
         let Some(claimed) = force.limit(host, resource) else { return (format!("{host} was not limited"), false) };
         let (limit, used) = self.limit_of(host, resource);
         let (Some(limit), Some(used)) = (limit, used) else {
-            // It may die of it at once.
+            // The limit may kill the node immediately.
             let died = self.cluster.process_state(host) == ProcessState::Gone && claimed < u64::MAX;
             return (format!("the process of {host} is gone"), died);
         };
@@ -251,7 +250,7 @@ impl Nemesis {
         let mut knocked = Knocked { tried: 0, waiting: 0 };
         for _ in 0..ATTEMPTS {
             let Some(process) = self.cluster.process(host) else { return (claim, false) };
-            // It may have closed some since it was limited, and may do so again.
+            // The node may have closed descriptors since the limit was set, and may do so again.
             let room = limit.saturating_sub(self.limit_of(host, resource).1.unwrap_or(used));
             let often = room.clamp(spare, MAX_SPARE.into()) as u32 + KNOCKS;
             knocked = match blocking(move || Ok(process.knock(often)?)).await.and_then(|knocked| knocked) {

@@ -1,10 +1,10 @@
-//! What volleys that were made up show.
+//! Tests of the evaluation, using synthetic bursts.
 
 use super::*;
 
 const MILLIS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Every harm, with measures as people use them.
+/// Every measurable link fault, with typical parameters.
 fn all() -> Vec<LinkHarm> {
     let share = Share::percent(10);
     vec![
@@ -20,7 +20,7 @@ fn all() -> Vec<LinkHarm> {
     ]
 }
 
-/// A volley in which each datagram arrives at once.
+/// A burst in which every datagram arrives immediately.
 fn whole(shots: &Shots) -> Volley {
     Volley {
         sent: shots.count,
@@ -128,7 +128,7 @@ fn volleys_are_bounded() {
 fn a_delay_is_proven_though_a_busy_machine_makes_many_later_and_the_link_that_fails_is_told() {
     let harm = LinkHarm::Delay { by: MILLIS(50), jitter: MILLIS(10), shape: Shape::Uniform };
     let shots = shots(&harm, 2, Duration::ZERO);
-    // From 40 to 60 ms, and so many of ten are 30 ms later.
+    // Latencies of 40 to 60 ms, of which `late` in ten are another 30 ms later.
     let volley = |late: u64| {
         let latency = |n: u64| Some(MILLIS(40 + n % 21 + if n % 10 < late { 30 } else { 0 }));
         Volley { sent: 210, latencies: (0..210).map(latency).collect(), ..Volley::default() }
