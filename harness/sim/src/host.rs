@@ -20,7 +20,7 @@ pub(crate) struct Node {
     pub(crate) life: u32,
     /// The number of requested starts. Only the latest takes effect.
     pub(crate) starts: u32,
-    /// A start is under way.
+    /// Whether the process is starting.
     pub(crate) starting: bool,
     /// Whether the process is paused.
     pub(crate) stopped: bool,

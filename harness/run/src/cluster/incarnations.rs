@@ -91,7 +91,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Applies the active clock faults to a new process, for back ends that can't do so before it starts.
+    /// Applies the active clock faults to a new process, for backends that can't do so before it starts.
     fn skew(&self, host: &str, process: &dyn Process) {
         let skews = self.skews.of(host);
         if skews.is_empty() {

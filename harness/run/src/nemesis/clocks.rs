@@ -171,7 +171,7 @@ impl Nemesis {
 }
 
 impl Nemesis {
-    /// Checks that all processes of a host use its clock, and counts them where the back end can.
+    /// Checks that all processes of a host use its clock, and counts them where the backend can.
     async fn verified(&self, host: &Host) -> Result<Option<usize>, RunError> {
         let (cluster, host) = (self.cluster.clone(), host.clone());
         Ok(blocking(move || cluster.site.clocks()?.verify(&host)).await??)
