@@ -78,12 +78,12 @@ fn node(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// Kills its process in the end.
+/// A child process that is killed on drop.
 struct Killed(Child);
 
 impl Drop for Killed {
     fn drop(&mut self) {
-        // It may be dead already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

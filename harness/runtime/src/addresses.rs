@@ -1,12 +1,12 @@
-//! Where the nodes are. A node may come back somewhere else; whoever has told the others says so
-//! over the control channel.
+//! The table of node addresses. The controller updates it over the control channel when a node restarts at a new
+//! address.
 
 use std::net::SocketAddr;
 
 use duress_target_api::NodeId;
 use tokio::sync::watch;
 
-/// The addresses of all nodes, of one kind.
+/// The peer addresses or the HTTP addresses of all nodes.
 #[derive(Debug)]
 pub(crate) struct Addresses(Vec<watch::Sender<SocketAddr>>);
 
@@ -15,17 +15,17 @@ impl Addresses {
         Addresses(addresses.iter().map(|address| watch::Sender::new(*address)).collect())
     }
 
-    /// Where a node is, if there is such a node.
+    /// The current address of `node`, if the node exists.
     pub(crate) fn of(&self, node: NodeId) -> Option<SocketAddr> {
         self.0.get(usize::from(node.0)).map(|address| *address.borrow())
     }
 
-    /// Where a node is, and will be.
+    /// Subscribes to changes of the address of `node`.
     pub(crate) fn follow(&self, node: NodeId) -> Option<watch::Receiver<SocketAddr>> {
         self.0.get(usize::from(node.0)).map(watch::Sender::subscribe)
     }
 
-    /// A node is somewhere else from now on.
+    /// Updates the address of `node`.
     pub(crate) fn set(&self, node: NodeId, address: SocketAddr) {
         if let Some(known) = self.0.get(usize::from(node.0)) {
             known.send_if_modified(|known| std::mem::replace(known, address) != address);

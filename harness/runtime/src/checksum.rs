@@ -1,7 +1,8 @@
-//! The checksum of what programs and nodes say to each other over HTTP.
+//! Checksums of HTTP bodies.
 //!
-//! TCP's own can be fooled, by a faulty router as by our fabric. `POST /ask`, `POST /rpc` and their answers
-//! carry a CRC-32 of their body in a header, and what lacks it or doesn't match is not believed.
+//! A faulty router, or our fabric, can corrupt data without invalidating the TCP checksum. Requests to `POST /ask` and
+//! `POST /rpc` and their responses therefore carry a CRC-32 of the body in a header. A message with a missing or wrong
+//! checksum is rejected.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
@@ -14,7 +15,7 @@ pub(crate) fn of(body: &[u8]) -> HeaderValue {
     HeaderValue::from_str(&digits).unwrap_or(HeaderValue::from_static("none"))
 }
 
-/// Whether a body is the one that the headers were made for.
+/// Whether `body` matches the checksum in `headers`.
 pub(crate) fn matches(headers: &HeaderMap, body: &[u8]) -> bool {
     headers.get(CHECKSUM).is_some_and(|found| *found == of(body))
 }

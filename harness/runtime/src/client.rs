@@ -1,7 +1,7 @@
 //! A client of the bundled service.
 //!
-//! What to ask whom, and what may be concluded, is decided by
-//! [`duress_target_api::client::Call`]; this module only carries requests.
+//! This module is only the transport. [`duress_target_api::client::Call`] selects nodes, retries and decides the
+//! outcome.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::checksum;
 use crate::server::Server;
 
-/// What is asked of a node: an operation, and who asks.
+/// The body of `POST /ask`.
 #[derive(Serialize)]
 struct Question<'a> {
     #[serde(flatten)]
@@ -26,11 +26,10 @@ struct Question<'a> {
     op: &'a Op,
 }
 
-/// Calls the service. Any number of calls may be in progress at once; each uses a connection of
-/// its own while it waits, and idle connections are used again, so there are never more to a node
-/// than there were calls at once.
+/// An HTTP client that supports any number of concurrent calls. Each request in flight has its own connection. Idle
+/// connections are reused, so the number of connections to a node never exceeds the peak concurrency.
 ///
-/// Needs a tokio runtime with time and IO enabled.
+/// Requires a tokio runtime with time and IO enabled.
 #[derive(Debug)]
 pub struct Client {
     nodes: Vec<Server>,
@@ -44,15 +43,14 @@ impl Client {
         Client { nodes: nodes.into_iter().map(Server::new).collect(), policy, started: Instant::now() }
     }
 
-    /// A node answers at another address from now on. What is on its way to the old one is as lost
-    /// as it is without this.
+    /// Updates the address of `node`. Requests in flight to the old address are not redirected.
     pub fn moved(&self, node: NodeId, address: SocketAddr) {
         if let Some(node) = self.nodes.get(usize::from(node.0)) {
             node.moved(address);
         }
     }
 
-    /// Makes one call, asking `first` first. Returns after at most the policy's timeout.
+    /// Makes one call, starting at node `first`. Returns within the policy's timeout.
     pub async fn call(&self, who: Asker, op: &Op, first: NodeId) -> Outcome<Reply> {
         let count = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
         let first = if first.0 < count { first } else { NodeId(0) };
@@ -79,8 +77,7 @@ impl Client {
     }
 }
 
-/// Sends one request to a node and waits for its answer. What is cut off, damaged, or comes from something
-/// that is not our node says nothing.
+/// Sends one request and waits for the response. A truncated, corrupt or foreign response counts as no response.
 async fn ask(node: &Server, body: &Bytes, within: Duration) -> Event<Reply> {
     let request = || {
         let mut request = hyper::Request::post("/ask").body(Full::new(body.clone())).unwrap_or_default();

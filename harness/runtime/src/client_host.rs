@@ -1,11 +1,10 @@
-//! A client host as a process: it makes calls for its controller.
+//! The client host process, which executes operations for its controller.
 //!
-//! A process of its own, because faults hit clients too. It can be paused between a lease's
-//! check and the write that relies on it, which is the classic way for two clients to hold one
-//! lock; and its sockets live in its own network namespace.
+//! Clients run in a separate process because faults affect them too. The process has its own network namespace, and can
+//! be paused between a lease check and the write that relies on it: the classic way for two clients to hold one lock.
 //!
-//! The control channel carries [`Command`]s in and [`Completion`]s out, framed as in
-//! [`control`]. Commands are carried out concurrently.
+//! The control channel carries [`Command`]s in and [`Completion`]s out, framed as in [`control`]. Commands run
+//! concurrently.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -29,70 +28,69 @@ use crate::client::Client;
 use crate::clock;
 use crate::control::{self, FrameError};
 
-/// How many commands may be in progress; more wait in the channel.
+/// Maximum number of concurrent commands. Further commands wait in the channel.
 const MAX_IN_PROGRESS: usize = 4096;
 
-/// How many completions may wait for the controller.
+/// Maximum number of completions queued for the controller.
 const QUEUE: usize = 4096;
 
-/// What a client host needs to know.
+/// The configuration of a client host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClientHostConfig {
     /// The HTTP address of every node, in the order of their ids.
     pub nodes: Vec<SocketAddr>,
-    /// How to go about calls.
+    /// The timeout and retry policy.
     pub policy: Policy,
 }
 
-/// What a controller asks of a client host. `call` is the controller's name for the task; the
-/// completion carries it.
+/// A message from the controller to a client host. The controller assigns the ID `call`, and the completion echoes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Carry out an operation: ask the target, or do what the workload's client does by itself.
+    /// Executes an operation, either at the target or locally in the workload's client logic.
     Perform {
-        /// Names the task.
+        /// The call ID.
         call: u64,
-        /// Who asks.
+        /// The client ID and sequence number.
         who: Asker,
-        /// What.
+        /// The operation.
         op: Op,
-        /// Whom to ask first.
+        /// The node to try first.
         first: NodeId,
     },
-    /// A node answers at another address from now on. Nothing comes back.
+    /// A node's address has changed. This command has no completion.
     Moved {
-        /// Which node.
+        /// The node that moved.
         node: NodeId,
-        /// Where it answers HTTP.
+        /// The new HTTP address.
         address: SocketAddr,
     },
     /// The resource's answer to a [`Completion::Write`].
     ResourceAnswer {
-        /// The task.
+        /// The call ID.
         call: u64,
-        /// Why the resource refused; `None`: it took the write.
+        /// The reason for the rejection, or `None` if the resource accepted the write.
         refused: Option<SmolStr>,
     },
 }
 
-/// How a call ended; [`machine::Outcome`], serializable.
+/// A serializable [`machine::Outcome`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallOutcome {
-    /// It took effect.
+    /// The operation took effect.
     Ok {
-        /// The answer. It names the node that gave it.
+        /// The reply, which identifies the node that produced it.
         reply: Reply,
-        /// The node that was asked.
+        /// The node that received the request.
         node: NodeId,
     },
-    /// It certainly did not take effect.
+    /// The operation definitely did not take effect.
     Failed {
-        /// The last answer, if any node gave one.
+        /// The last reply, if any.
         reply: Option<Reply>,
     },
-    /// Nobody knows.
+    /// The outcome is indeterminate.
     Unknown {
-        /// The last answer, if any node gave one.
+        /// The last reply, if any.
         reply: Option<Reply>,
     },
 }
@@ -117,64 +115,65 @@ impl From<CallOutcome> for Ended {
     }
 }
 
-/// What a client host tells its controller.
+/// A message from a client host to its controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Completion {
-    /// A call is over.
+    /// A call completed.
     Called {
-        /// Names the task.
+        /// The call ID.
         call: u64,
-        /// How it ended.
+        /// The outcome of the call.
         outcome: CallOutcome,
     },
-    /// The client did not go about it at all, for this reason: it certainly did not happen.
+    /// The client rejected the operation locally, so it definitely did not take effect.
     Refused {
-        /// Names the task.
+        /// The call ID.
         call: u64,
-        /// Why.
+        /// The reason for the rejection.
         error: SmolStr,
     },
-    /// The client writes to the resource: judge it and send [`Command::ResourceAnswer`].
+    /// The client writes to the protected resource. The controller accepts or rejects the write with
+    /// [`Command::ResourceAnswer`].
     Write {
-        /// Names the task.
+        /// The call ID.
         call: u64,
         /// The lock that should protect the resource.
         lock: SmolStr,
-        /// The token that the client shows.
+        /// The client's fencing token.
         token: u64,
     },
-    /// The resource's answer has reached the client: the end of what it did by itself.
+    /// The client received the resource's response, which completes the local operation.
     Written {
-        /// Names the task.
+        /// The call ID.
         call: u64,
-        /// Why the resource refused; `None`: it took the write.
+        /// The reason for the rejection, or `None` if the resource accepted the write.
         refused: Option<SmolStr>,
     },
 }
 
-/// Why a client host ended.
+/// A fatal error of a client host.
 #[derive(Debug, Error)]
 pub enum ClientHostError {
-    /// The control channel broke or carried something else.
+    /// The control channel failed or carried an invalid frame.
     #[error("the control channel failed: {0}")]
     Control(#[from] FrameError),
-    /// The system refused something that every process needs.
-    #[error("can't {doing}: {source}")]
+    /// An essential system call failed.
+    #[error("can't {action}: {source}")]
     System {
-        /// What was tried.
-        doing: &'static str,
-        /// What the system said.
+        /// The action that failed.
+        action: &'static str,
+        /// The OS error.
         source: io::Error,
     },
 }
 
-/// Who asks a target on behalf of a client host.
+/// The client through which a client host sends operations to a target.
 pub trait Asks: fmt::Debug + Send + Sync + 'static {
-    /// Carries out one operation, at `first` or, if it is one to go from node to node, there first.
-    /// Must come to an end.
+    /// Executes one operation at node `first`. A client that fails over may then try other nodes. The future must
+    /// complete.
     fn ask(&self, who: Asker, op: &Op, first: NodeId) -> impl Future<Output = machine::Outcome<Reply>> + Send;
 
-    /// A node answers at another address from now on.
+    /// Updates the address of `node`.
     fn moved(&self, node: NodeId, address: SocketAddr);
 }
 
@@ -193,9 +192,9 @@ pub fn run_client_host(config: ClientHostConfig, control: UnixStream) -> Result<
     run_client_host_of(|| Client::new(config.nodes, config.policy), control)
 }
 
-/// The same with somebody else to ask the target, made within the runtime.
+/// Like [`run_client_host`], with a custom client, which is constructed inside the tokio runtime.
 pub fn run_client_host_of<C: Asks>(client: impl FnOnce() -> C, control: UnixStream) -> Result<(), ClientHostError> {
-    let system = |doing| move |source| ClientHostError::System { doing, source };
+    let system = |action| move |source| ClientHostError::System { action, source };
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("start a runtime"))?;
     runtime.block_on(async {
@@ -225,7 +224,7 @@ async fn run<C: Asks>(client: C, stream: tokio::net::UnixStream) -> Result<(), C
     let reader = async move {
         let mut commands = control::reader(reading);
         while let Some(command) = commands.next::<Command>().await? {
-            // An answer lets an access end, so it must never wait behind one.
+            // This response completes an access, so it must never wait for a permit that an access holds.
             if let Command::ResourceAnswer { call, refused } = command {
                 host.resource_answered(call, refused).await;
                 continue;
@@ -243,15 +242,15 @@ async fn run<C: Asks>(client: C, stream: tokio::net::UnixStream) -> Result<(), C
         }
         Ok(())
     };
-    // The controller's end of the channel ends the process; what is in progress goes with it.
+    // When the controller closes the channel, the process exits and abandons the calls in flight.
     tokio::select! {
         end = reader => end,
         end = writer => end,
     }
 }
 
-/// A completion too long for a frame becomes one without its answer: a scan of everything is a
-/// read, so that it is unknown does no harm.
+/// Encodes a completion. One that exceeds the frame limit becomes indeterminate and loses its reply. This is safe
+/// because such a reply comes from a full scan, which has no side effects.
 fn encode(completion: Completion, frames: &mut Vec<u8>) -> Result<(), FrameError> {
     match control::encode_into(&completion, frames) {
         Err(FrameError::TooLong { length, .. }) => {
@@ -267,7 +266,7 @@ fn encode(completion: Completion, frames: &mut Vec<u8>) -> Result<(), FrameError
 struct Host<C> {
     client: C,
     machine: Mutex<Leases>,
-    /// Tasks that wait for the resource.
+    /// The IDs of the calls that are waiting for the resource.
     writes: Mutex<BTreeSet<u64>>,
     completions: mpsc::Sender<Completion>,
 }
@@ -278,7 +277,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl<C: Asks> Host<C> {
     async fn say(&self, completion: Completion) {
-        // When the writer has ended, so does the process.
+        // If the writer has stopped, the process is about to exit.
         let _ = self.completions.send(completion).await;
     }
 
@@ -309,8 +308,7 @@ impl<C: Asks> Host<C> {
             }
             Begin::Work(work) => {
                 tokio::time::sleep(work).await;
-                // No second look at the lease here: that is the mistake which fencing tokens make
-                // harmless.
+                // The lease is deliberately not checked again: fencing tokens exist to protect against this mistake.
                 let write = lock(&self.machine).worked(op);
                 let Some(Write { lock: name, token }) = write else {
                     return self.say(Completion::Refused { call, error: "nothing-to-write".into() }).await;

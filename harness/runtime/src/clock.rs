@@ -1,7 +1,6 @@
-//! The node's two clocks.
+//! The node's wall clock and monotonic clock.
 //!
-//! Read by the ordinary `clock_gettime` call, which goes through the vDSO: what skews a process's
-//! clocks from outside then skews these.
+//! Both are read with `clock_gettime`, which goes through the vDSO, so injected clock skew affects them.
 
 use std::io;
 use std::time::Duration;
@@ -10,12 +9,12 @@ use duress_target_api::Reading;
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime};
 
-/// What both clocks show now: `CLOCK_REALTIME` and `CLOCK_MONOTONIC`.
+/// Reads `CLOCK_REALTIME` and `CLOCK_MONOTONIC`.
 pub(crate) fn now() -> Reading {
     Reading { wall: read(ClockId::CLOCK_REALTIME), monotonic: monotonic() }
 }
 
-/// What `CLOCK_MONOTONIC` shows now.
+/// Reads `CLOCK_MONOTONIC`.
 pub(crate) fn monotonic() -> Duration {
     read(ClockId::CLOCK_MONOTONIC)
 }

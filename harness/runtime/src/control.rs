@@ -1,9 +1,8 @@
-//! The out-of-band control channel between a controller and the processes it started.
+//! The out-of-band control channel between a controller and the processes that it started.
 //!
-//! An inherited Unix stream socket that carries frames (a little-endian `u32` length, then
-//! postcard), so that no fault on the network ever hides an observation. A node speaks
-//! [`Report`] and hears [`Order`]; a client host speaks and hears the types of
-//! [`client_host`](crate::client_host).
+//! The channel is an inherited Unix stream socket, so network faults never hide an observation. Each frame is a
+//! little-endian `u32` length followed by a postcard payload. A node sends [`Report`] and receives [`Order`]. A client
+//! host uses the types in [`client_host`](crate::client_host).
 
 use std::io::Read;
 use std::net::SocketAddr;
@@ -17,78 +16,77 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 pub use crate::frame::{FrameError, Reader};
 
-/// The longest frame on a control channel, in bytes. A set's final read of a long run is the
-/// largest thing that passes.
+/// Maximum frame size, in bytes. The largest message is the final read of a set after a long run.
 pub const MAX_FRAME: usize = 16 << 20;
 
-/// What a node tells its controller.
+/// A message from a node to its controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
-    /// It has recovered, listens to its peers and answers HTTP.
+    /// The node has recovered and is listening for peers and HTTP clients.
     Ready,
-    /// It says something of itself.
+    /// An observation emitted by the state machine.
     Observation(Observation),
-    /// Its state at a moment: after each change, every 200 ms, and when asked.
+    /// The node's status. Sent after each change, every 200 ms, and on request.
     Status {
         /// The state.
         status: Status,
-        /// Its wall clock at that moment: time since the Unix epoch.
+        /// The wall clock reading: time since the Unix epoch.
         wall: Duration,
-        /// Its monotonic clock at that moment: time since the machine was booted.
+        /// The monotonic clock reading: time since boot.
         monotonic: Duration,
     },
-    /// What it has sent its peers, from time to time.
+    /// Periodic counters of the traffic sent to peers.
     Sent {
-        /// How many messages in this life.
+        /// Messages sent in this incarnation.
         messages: u64,
-        /// How many bytes.
+        /// Bytes sent in this incarnation.
         bytes: u64,
     },
-    /// It treats its messages as it was last [told to](Order::Tamper).
+    /// Acknowledges [`Order::Tamper`].
     Tampered {
-        /// Which order.
+        /// The ID of the acknowledged command.
         order: u64,
-        /// How many messages were forged in this life.
+        /// Messages forged in this incarnation.
         forged: u64,
-        /// How many had to wait.
+        /// Messages delayed in this incarnation.
         stalled: u64,
     },
-    /// It asks for another node to be shut off. Answer with [`Order::Fenced`] once that is so.
+    /// Requests that another node be fenced. The controller confirms with [`Order::Fenced`].
     Fence {
-        /// The node to shut off.
+        /// The node to fence.
         node: NodeId,
     },
 }
 
-/// What a controller tells a node.
+/// A command from the controller to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
-    /// The node has been shut off and was seen dead.
+    /// A node has been fenced and is confirmed dead.
     Fenced {
-        /// The node that is off.
+        /// The fenced node.
         node: NodeId,
     },
-    /// A node has come back under other addresses.
+    /// A node has restarted with new addresses.
     Moved {
-        /// Which node.
+        /// The node that moved.
         node: NodeId,
-        /// Where the nodes reach it.
+        /// The new peer address.
         peer: SocketAddr,
-        /// Where it answers HTTP.
+        /// The new HTTP address.
         http: SocketAddr,
     },
-    /// Harm your messages from now on. Answered by [`Report::Tampered`].
+    /// Configures message tampering. Acknowledged by [`Report::Tampered`].
     Tamper {
-        /// Names the order.
+        /// The ID of this command.
         order: u64,
-        /// What is done.
+        /// The tampering to apply.
         tamper: Tamper,
-        /// What lies are drawn from.
+        /// The seed for forged messages.
         seed: u64,
     },
     /// Send a [`Report::Status`].
     GetStatus,
-    /// End in an orderly way.
+    /// Shut down gracefully.
     Shutdown,
 }
 
@@ -99,12 +97,12 @@ pub fn encode(value: &dyn Encode) -> Result<Vec<u8>, FrameError> {
     Ok(frame)
 }
 
-/// Appends one frame to `buffer`, which is left as it was on an error.
+/// Appends one frame to `buffer`. On error, `buffer` is unchanged.
 pub fn encode_into(value: &dyn Encode, buffer: &mut Vec<u8>) -> Result<(), FrameError> {
     crate::frame::push(value, MAX_FRAME, buffer)
 }
 
-/// A frame's payload (without its length), read.
+/// Decodes a frame's payload, which excludes the length prefix.
 pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<T, FrameError> {
     Ok(postcard::from_bytes(payload)?)
 }
@@ -120,7 +118,7 @@ pub async fn write<S: AsyncWrite + Unpin>(stream: &mut S, value: &dyn Encode) ->
     Ok(())
 }
 
-/// Reads one frame from a blocking stream; nothing at its orderly end.
+/// Reads one frame from a blocking stream. Returns `None` at a clean EOF.
 pub fn read_blocking<T: DeserializeOwned>(stream: &mut impl Read) -> Result<Option<T>, FrameError> {
     let mut header = [0; 4];
     let mut filled = 0;

@@ -14,21 +14,21 @@ use tokio::sync::watch;
 
 use crate::log::{Log, LogError};
 
-/// What the disk is asked to do, in order.
+/// An operation for the disk thread. Tasks run in order.
 #[derive(Debug)]
 pub(crate) enum Task {
     /// Append a record.
     Append(Box<dyn Encode>),
     /// Replace the log.
     Rewrite(Vec<Box<dyn Encode>>),
-    /// Make everything before this durable and say so.
+    /// Make all earlier writes durable and report the progress.
     Sync,
 }
 
-/// How far the disk has come.
+/// The progress of the disk thread.
 #[derive(Clone, Debug)]
 pub(crate) enum Progress {
-    /// This many writes of this life are durable.
+    /// The number of durable writes in this incarnation.
     Durable(u64),
     /// A write or a sync failed; the thread has ended and nothing more is durable.
     Failed(Arc<LogError>),
@@ -38,7 +38,7 @@ pub(crate) enum Progress {
 #[derive(Debug)]
 pub(crate) struct Disk {
     shared: Arc<Shared>,
-    /// Tasks gathered since the last [`kick`](Disk::kick).
+    /// Tasks buffered since the last [`submit`](Self::submit).
     gathered: Vec<Task>,
     thread: Option<JoinHandle<()>>,
 }
@@ -65,7 +65,7 @@ impl Shared {
 }
 
 impl Disk {
-    /// Starts the thread. The receiver tells how far the log has become durable, and if it fails.
+    /// Starts the thread. The receiver reports durable progress and failures.
     pub(crate) fn start(log: Log) -> std::io::Result<(Disk, watch::Receiver<Progress>)> {
         let queue = Mutex::new(Queue { tasks: Vec::new(), closed: false });
         let shared = Arc::new(Shared { queue, wake: Condvar::new(), backlog: AtomicUsize::new(0) });
@@ -79,12 +79,12 @@ impl Disk {
         Ok((Disk { shared, gathered: Vec::new(), thread: Some(thread) }, watching))
     }
 
-    /// Adds a task. The thread hears of it at the next [`kick`](Disk::kick).
+    /// Buffers a task until the next [`submit`](Self::submit).
     pub(crate) fn push(&mut self, task: Task) {
         self.gathered.push(task);
     }
 
-    /// Hands over what was gathered.
+    /// Passes the buffered tasks to the thread.
     pub(crate) fn kick(&mut self) {
         if self.gathered.is_empty() {
             return;
@@ -100,14 +100,14 @@ impl Disk {
         self.shared.wake.notify_one();
     }
 
-    /// How many tasks wait or are in progress: when it is large, take in no more work.
+    /// The number of pending or running tasks, used for backpressure.
     pub(crate) fn backlog(&self) -> usize {
         self.shared.backlog.load(Ordering::Relaxed) + self.gathered.len()
     }
 }
 
 impl Drop for Disk {
-    /// Lets the thread finish what was handed over and ends it.
+    /// Waits for the thread to finish the submitted tasks and exit.
     fn drop(&mut self) {
         self.shared.queue().closed = true;
         self.shared.wake.notify_one();

@@ -1,9 +1,8 @@
-//! The loop that runs a machine.
+//! The event loop that drives a state machine, independent of its protocol.
 //!
-//! One task owns the machine. Inputs come from the peers, the HTTP side, the timers, the disk and
-//! the controller; effects are carried out in their order, except that bytes leave and the disk
-//! is woken once per round, so that everything which was there at once shares system calls. The
-//! loop never waits for a disk or a peer. It knows nothing of the protocol.
+//! One task owns the machine. Inputs come from peers, the HTTP server, timers, the disk and the controller. Effects run
+//! in order, except that network and disk writes are flushed once per round to batch system calls. The loop never
+//! blocks on the disk or a peer.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,22 +23,22 @@ use crate::erased::{Event, Member};
 use crate::outputs::{Outputs, Waiting};
 use crate::transport::Received;
 
-/// How many inputs of each kind one round handles at most, so that no kind starves another.
+/// Maximum number of inputs of each kind per round, so that no kind starves another.
 const ROUND: usize = 256;
 
-/// While more disk tasks wait than this, nothing new is taken in.
+/// The disk backlog at which the driver stops accepting messages and requests.
 const MAX_BACKLOG: usize = 16 << 10;
 
-/// How many requests may wait for their answers.
+/// Maximum number of requests awaiting a reply.
 const MAX_PENDING: usize = 16 << 10;
 
-/// How often the controller is told the status when nothing changes.
+/// The interval between periodic status reports.
 pub(crate) const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// With every so-manieth status goes how many messages were sent.
+/// The number of status ticks between two reports of the traffic counters.
 const COUNTED_EVERY: u64 = 5;
 
-/// A client's request, with where its answer goes: none if the machine has no such operation.
+/// A client request and its reply channel. The reply is `None` if the machine does not support the operation.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) who: Asker,
@@ -47,29 +46,29 @@ pub(crate) struct Call {
     pub(crate) reply: oneshot::Sender<Option<Reply>>,
 }
 
-/// What a node says of itself, and when by its own clocks.
+/// A node's status, timestamped with the node's clocks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Snapshot {
     pub(crate) status: Status,
     pub(crate) reading: Reading,
 }
 
-/// What the controller or the HTTP side wants of the driver itself.
+/// A command to the driver from the controller or the HTTP server.
 #[derive(Debug)]
 pub(crate) enum Wish {
-    /// Another node has been shut off.
+    /// Another node has been fenced.
     Fenced(NodeId),
     /// Report the status to the controller.
     Report,
-    /// Harm the machine's messages, and report it.
+    /// Configure message tampering and acknowledge the command.
     Tamper { order: u64, tamper: Tamper, seed: Seed },
-    /// Tell the status.
+    /// Send the status on this channel.
     Status(oneshot::Sender<Snapshot>),
-    /// End.
+    /// Stop the event loop.
     Shutdown,
 }
 
-/// Where inputs come from.
+/// The driver's input channels.
 #[derive(Debug)]
 pub(crate) struct Inputs {
     pub(crate) received: mpsc::Receiver<Received>,
@@ -87,7 +86,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Starts a member that has read its log.
+    /// Starts a machine that has already recovered its log.
     pub(crate) fn start(member: Box<dyn Member>, out: Outputs) -> Driver {
         let mut driver = Driver { member, requests: 0, out, ticks: 0, shutdown: false };
         driver.step(Event::Started);
@@ -97,7 +96,7 @@ impl Driver {
         driver
     }
 
-    /// Runs until told to shut down or the disk fails.
+    /// Runs until shutdown or a disk failure.
     pub(crate) async fn run(mut self, mut inputs: Inputs) -> Result<(), NodeError> {
         let mut tick = tokio::time::interval(STATUS_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -118,10 +117,10 @@ impl Driver {
                     changed.map_err(|_| disk_ended(&inputs.progress))?;
                     self.durable(&mut inputs.progress)?;
                 }
-                Some(wish) = inputs.wishes.recv() => self.wish(wish),
+                Some(command) = inputs.wishes.recv() => self.on_command(command),
                 Some(received) = inputs.received.recv(), if room => self.received(received),
                 Some(call) = inputs.calls.recv(), if room && self.out.waiting.len() < MAX_PENDING => self.call(call),
-                // Armed again above even if it rang early by the node's own clock.
+                // The next iteration rearms the alarm if it fired early by the node's clock.
                 () = &mut alarm, if alarm_at.is_some() => alarm_at = None,
                 _ = tick.tick() => self.tick(),
             }
@@ -131,14 +130,14 @@ impl Driver {
         Ok(())
     }
 
-    /// Handles whatever else has arrived by now, within bounds.
+    /// Handles a bounded batch of inputs that are already available.
     fn take_what_is_there(&mut self, inputs: &mut Inputs) -> Result<(), NodeError> {
         if inputs.progress.has_changed().map_err(|_| disk_ended(&inputs.progress))? {
             self.durable(&mut inputs.progress)?;
         }
         for _ in 0..ROUND {
-            let Ok(wish) = inputs.wishes.try_recv() else { break };
-            self.wish(wish);
+            let Ok(command) = inputs.wishes.try_recv() else { break };
+            self.on_command(command);
         }
         for _ in 0..ROUND {
             if self.out.disk.backlog() >= MAX_BACKLOG {
@@ -162,7 +161,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Lets go what the round gathered for the peers and the disk.
+    /// Flushes the round's buffered network and disk writes.
     fn finish_round(&mut self) {
         self.out.disk.kick();
         self.out.links.flush();
@@ -200,14 +199,14 @@ impl Driver {
         }
     }
 
-    fn wish(&mut self, wish: Wish) {
-        match wish {
+    fn on_command(&mut self, command: Wish) {
+        match command {
             Wish::Fenced(node) => {
                 self.step(Event::Fenced { node });
             }
             Wish::Report => self.report_status(),
             Wish::Status(reply) => {
-                // Whoever asked may have gone.
+                // The requester may have disconnected.
                 let _ = reply.send(self.snapshot());
             }
             Wish::Tamper { order, tamper, seed } => {
@@ -227,7 +226,7 @@ impl Driver {
             let (messages, bytes) = self.out.links.sent;
             self.out.report(Report::Sent { messages, bytes });
         }
-        // Those who hung up wait for nothing.
+        // Drop the requests of disconnected clients.
         self.out.waiting.retain(|_, waiting| !waiting.reply.is_closed());
         if self.out.reports_dropped > 0 {
             warn!("the controller reads too slowly: {} reports were dropped", self.out.reports_dropped);
@@ -255,7 +254,7 @@ impl Driver {
     }
 }
 
-/// Why the disk thread is no more. Its last words may not have been read yet.
+/// The error that stopped the disk thread. Its final update may still be unread.
 fn disk_ended(progress: &watch::Receiver<Progress>) -> NodeError {
     match &*progress.borrow() {
         Progress::Failed(error) => NodeError::Disk(Arc::clone(error)),

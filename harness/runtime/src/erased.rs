@@ -1,8 +1,7 @@
-//! A machine as the driver sees it: what it says to others and writes down is bytes, and what clients ask and
-//! are told are the words of histories.
+//! A type-erased state machine: messages and log records are bytes, and requests and replies are history values.
 //!
-//! So sockets, disks, HTTP and the runtime are compiled once, however many machines there are, and a further one
-//! costs a build little. Only what stands here is there for each.
+//! The network, disk and HTTP code is therefore compiled once. Only this module is monomorphized per protocol, which
+//! keeps builds fast.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,42 +16,42 @@ use crate::disk::Task;
 use crate::outputs::Outputs;
 use crate::timers::Timers;
 
-/// What can happen to a member.
+/// A type-erased input.
 pub(crate) enum Event<'a> {
-    /// It starts, with what [`Member::recover`] found.
+    /// The node starts with the records that [`Member::recover`] read.
     Started,
     /// A message arrived.
     Message { from: NodeId, bytes: &'a [u8] },
-    /// Time has passed: the earliest timer may have run out.
+    /// The earliest timer may have expired.
     Time,
-    /// A client asks.
+    /// A client request arrived.
     Request { id: RequestId, who: Asker, op: &'a Op },
-    /// So many writes of this life are durable.
+    /// The first `through` writes of this incarnation are durable.
     Durable { through: u64 },
-    /// Another node has been shut off.
+    /// Another node has been fenced.
     Fenced { node: NodeId },
 }
 
-/// A node's machine, whatever it is.
+/// The object-safe interface of a node's state machine.
 pub(crate) trait Member: Send {
-    /// Reads the log's bytes: how many records there are, how long they are together, and what follows them.
+    /// Decodes the log. Returns the number of records, their total length in bytes, and the state of the tail.
     fn recover(&mut self, bytes: &[u8]) -> Result<(usize, usize, Tail), Damage>;
 
-    /// Handles one event. `false` if there was nothing to do: no timer has run out; the message, or what is
-    /// asked, means nothing to this machine.
+    /// Handles one event. Returns `false` if no timer had expired, the message could not be decoded, or the operation
+    /// is unsupported.
     fn step(&mut self, event: Event<'_>, now: Reading, out: &mut Outputs) -> bool;
 
-    /// When the next timer runs out, by the monotonic clock.
+    /// The next timer's deadline on the monotonic clock.
     fn next_timer(&self) -> Option<Duration>;
 
-    /// What it says of itself.
+    /// The machine's current status.
     fn status(&self, now: Reading) -> Status;
 
-    /// What is done to its messages.
+    /// The message tampering state.
     fn tampering(&mut self) -> &mut Tampering;
 }
 
-/// The member that a protocol's machine is.
+/// Implements [`Member`] for any protocol.
 pub(crate) struct Machinery<P: Protocol> {
     config: P::Config,
     machine: P,
@@ -61,7 +60,7 @@ pub(crate) struct Machinery<P: Protocol> {
     effects: Effects<P>,
     timers: Timers<P::Timer>,
     tampering: Tampering,
-    /// Messages that are not shown yet, and when they are to be tried again.
+    /// Delayed messages, each with the time of its next delivery attempt.
     held: VecDeque<(Duration, NodeId, P::Message)>,
 }
 
@@ -79,7 +78,7 @@ impl<P: Protocol> Machinery<P> {
         }
     }
 
-    /// What an event is to the machine.
+    /// Converts an event to the machine's typed input.
     fn input(&mut self, event: Event<'_>, now: Reading) -> Option<Input<P>> {
         Some(match event {
             Event::Started => Input::Started { recovered: std::mem::take(&mut self.recovered) },
@@ -138,7 +137,7 @@ impl<P: Protocol> Member for Machinery<P> {
             return true;
         }
         self.machine.step(input, now, &mut self.effects);
-        // Out of `self`, so that carrying them out may borrow the rest; put back with its memory.
+        // Take the buffer so that `perform` can borrow `self`, and put it back to reuse the allocation.
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain() {
             self.perform(effect, now, out);

@@ -8,38 +8,37 @@ use thiserror::Error;
 
 use crate::log::LogError;
 
-/// Why a node ended.
+/// A fatal error of a node.
 #[derive(Debug, Error)]
 pub enum NodeError {
-    /// The configuration makes no sense.
+    /// The configuration is invalid.
     #[error("the node's configuration is wrong: {0}")]
     Config(String),
     /// The log can't be opened or recovered.
     #[error("can't open the log: {0}")]
     Log(#[from] LogError),
-    /// A write to the log failed. What is durable is not known any more, so the node ends; its
-    /// next start finds out.
+    /// A log write failed. The durable state is now unknown, so the node exits and recovers at its next start.
     #[error("the log can't be written, so this node stops: {0}")]
     Disk(Arc<LogError>),
-    /// The disk thread ended without saying why.
+    /// The disk thread exited without reporting an error.
     #[error("the disk thread ended, so this node stops")]
     DiskThread,
-    /// An address can't be listened on.
-    #[error("can't listen on {address} for {what}: {source}")]
+    /// Binding a listener failed.
+    #[error("can't listen on {address} for {purpose}: {source}")]
     Listen {
-        /// What for.
-        what: &'static str,
-        /// Where.
+        /// The listener's purpose.
+        purpose: &'static str,
+        /// The address to bind.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// The system refused something that every process needs.
-    #[error("can't {doing}: {source}")]
+    /// An essential system call failed.
+    #[error("can't {action}: {source}")]
     System {
-        /// What was tried.
-        doing: &'static str,
-        /// What the system said.
+        /// The action that failed.
+        action: &'static str,
+        /// The OS error.
         source: io::Error,
     },
 }

@@ -1,12 +1,11 @@
-//! Frames on a byte stream: a length and a value in postcard.
+//! Length-prefixed postcard frames, used between nodes and on the control channel.
 //!
-//! Used between nodes and on the control channel. A frame is a little-endian `u32` length and
-//! that many bytes. Every stream has a longest frame, so that a damaged or hostile length can't
-//! ask for the world; a frame that breaks the rules ends the stream.
+//! A frame is a little-endian `u32` length followed by that many bytes. Every stream has a maximum frame size, so a
+//! corrupt or malicious length cannot cause a huge allocation. An invalid frame ends the stream.
 //!
-//! Between nodes, where a network may damage what TCP's checksum doesn't show, frames are *sealed*:
-//! after the length come a CRC-32 of the payload and one of these two, so that neither a damaged
-//! payload is taken for a message nor a damaged length for one to wait for.
+//! Frames between nodes are also checksummed, because the TCP checksum can miss corruption. The length is followed by a
+//! CRC-32 of the payload and a CRC-32 of those two fields. The reader thus neither accepts a corrupt payload nor waits
+//! for a corrupt length.
 
 use std::io;
 use std::ops::Range;
@@ -16,11 +15,11 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// Bytes ahead of a frame's payload, and ahead of a sealed one's.
+/// Header sizes in bytes, without and with checksums.
 const HEADER: usize = 4;
 const SEALED_HEADER: usize = 12;
 
-/// How much a reader asks for at once.
+/// The read buffer's growth step, in bytes.
 const CHUNK: usize = 64 << 10;
 
 /// Why a frame can't be written or read.
@@ -34,13 +33,13 @@ pub enum FrameError {
     TooLong {
         /// The frame's length, in bytes.
         length: usize,
-        /// What the stream allows, in bytes.
+        /// The maximum frame size, in bytes.
         limit: usize,
     },
-    /// The payload is not what was expected: another version, or damage.
+    /// The payload cannot be decoded, because of a version mismatch or corruption.
     #[error("a frame's contents mean nothing: {0}")]
     Malformed(#[from] postcard::Error),
-    /// A sealed frame is not what was sent.
+    /// A checksum does not match.
     #[error("a frame was damaged on its way")]
     Damaged,
     /// The stream ended within a frame.
@@ -48,12 +47,12 @@ pub enum FrameError {
     Cut,
 }
 
-/// Appends `value` as one frame to `buffer`, which is left as it was on an error.
+/// Appends `value` as one frame. On error, `buffer` is unchanged.
 pub(crate) fn push(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>) -> Result<(), FrameError> {
     append(value, limit, buffer, HEADER)
 }
 
-/// Appends `value` as one sealed frame; likewise.
+/// Like [`push`], with checksums.
 pub(crate) fn push_sealed(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>) -> Result<(), FrameError> {
     let start = buffer.len();
     append(value, limit, buffer, SEALED_HEADER)?;
@@ -80,8 +79,7 @@ fn append(value: &dyn Encode, limit: usize, buffer: &mut Vec<u8>, header: usize)
     Ok(())
 }
 
-/// The payload of the frame at the start of `bytes` and the frame's whole length, or nothing if
-/// the frame is not all there yet.
+/// Returns the payload and total length of the first frame in `bytes`, or `None` if the frame is incomplete.
 fn first(bytes: &[u8], limit: usize, sealed: bool) -> Result<Option<(&[u8], usize)>, FrameError> {
     let header = if sealed { SEALED_HEADER } else { HEADER };
     if bytes.len() < header {
@@ -102,12 +100,12 @@ fn first(bytes: &[u8], limit: usize, sealed: bool) -> Result<Option<(&[u8], usiz
     Ok(Some((payload, header + length)))
 }
 
-/// Reads frames from a stream, many with one system call where they come fast.
+/// A buffered frame reader. One system call can read many frames.
 #[derive(Debug)]
 pub struct Reader<S> {
     stream: S,
     buffer: Vec<u8>,
-    /// Where the first frame not yet handed out starts in `buffer`.
+    /// The offset in `buffer` of the first unconsumed frame.
     start: usize,
     limit: usize,
     sealed: bool,
@@ -119,12 +117,12 @@ impl<S> Reader<S> {
         Reader { stream, buffer: Vec::new(), start: 0, limit, sealed: false }
     }
 
-    /// Reads sealed frames of at most `limit` bytes from `stream`.
+    /// Reads checksummed frames of at most `limit` bytes from `stream`.
     pub(crate) fn sealed(stream: S, limit: usize) -> Self {
         Reader { sealed: true, ..Reader::new(stream, limit) }
     }
 
-    /// Takes the next frame, if it has been received already: where its payload is, until more is read.
+    /// Consumes the next frame if it is fully buffered. The returned payload range is valid until the next read.
     pub(crate) fn taken(&mut self) -> Result<Option<Range<usize>>, FrameError> {
         let Some((payload, length)) = first(&self.buffer[self.start..], self.limit, self.sealed)? else {
             return Ok(None);
@@ -139,8 +137,7 @@ impl<S> Reader<S> {
         &self.buffer[payload]
     }
 
-    /// Makes room for more: what has been handed out goes, and so does the memory of a rare huge
-    /// frame.
+    /// Discards consumed bytes, releases the memory left by an unusually large frame, and reserves space for a read.
     fn make_room(&mut self) {
         self.buffer.drain(..self.start);
         self.start = 0;
@@ -154,14 +151,13 @@ impl<S> Reader<S> {
 }
 
 impl<S: AsyncRead + Unpin> Reader<S> {
-    /// The next frame, or nothing at the orderly end of the stream. Cancel-safe: a frame partly
-    /// received stays in the reader.
+    /// Returns the next frame, or `None` at a clean EOF. Cancel-safe: a partial frame stays buffered.
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, FrameError> {
         let Some(payload) = self.arrival().await? else { return Ok(None) };
         Ok(Some(postcard::from_bytes(self.bytes(payload))?))
     }
 
-    /// The same, as bytes: where its payload is, until more is read.
+    /// Waits for the next frame without decoding it. The returned payload range is valid until the next read.
     pub(crate) async fn arrival(&mut self) -> Result<Option<Range<usize>>, FrameError> {
         loop {
             if let Some(payload) = self.taken()? {
@@ -211,7 +207,7 @@ mod tests {
         }
     }
 
-    /// Whichever bit is flipped, what is read is what was sent, up to an error or a wait for more.
+    /// After any single bit flip, the reader returns a prefix of the original frames and then an error.
     #[test]
     fn damage_is_never_taken_for_a_message() {
         let words = ["one", "two", "", "a longer one"];

@@ -1,16 +1,15 @@
-//! What clients of a node see: HTTP and JSON, the same whatever machine it runs.
+//! A node's HTTP and JSON API, which is the same for every state machine.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `POST /op` with an operation, such as `{"f": "read", "key": "x"}` | `{"result": …}` |
-//! | `GET /status` | what the node says of itself |
-//! | `POST /ask` with `{"client": n, "sequence": n, "op": …}` | a [`Reply`], always with code 200: for programs; both with the header `duress-checksum`, a CRC-32 of the body |
+//! | `GET /status` | the node's status |
+//! | `POST /ask` with `{"client": n, "sequence": n, "op": …}`, for programs | a [`Reply`], always with status 200; both carry `duress-checksum`, a CRC-32 of the body |
 //!
-//! Operations are those of histories: a name, perhaps a key, perhaps a value. Every answer also names
-//! the `node` and, where there are terms, its `term`. An error is `{"error": name, "definite": bool}`;
-//! `definite: false` means that nobody knows whether the operation took effect. A node that knows
-//! better whom to ask redirects there (307). The headers `duress-client` and `duress-sequence` give a
-//! request its identity, so that it can be repeated safely; without them the node makes one up.
+//! As in a history, an operation has a name, an optional key and an optional value. Every response includes `node`, and
+//! `term` if the protocol has terms. An error is `{"error": name, "definite": bool}`, where `definite: false` means
+//! that the outcome is indeterminate. A node may redirect to another with status 307. The headers `duress-client` and
+//! `duress-sequence` identify a request so that it can be retried safely. Without them the node generates an ID.
 //!
 //! [`kv`] adds routes for keys and locks.
 
@@ -50,16 +49,16 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 /// The longest request body, in bytes.
 const MAX_BODY: usize = 1 << 20;
 
-/// How many connections of clients may exist at once.
+/// Maximum number of concurrent client connections.
 const MAX_CONNECTIONS: usize = 1024;
 
-/// After this long a machine that has not answered is not waited for any longer.
+/// The timeout for the state machine's reply.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Made-up client identities have this bit set, so that they meet no chosen ones below it.
+/// Set in generated client IDs, to keep them apart from the smaller IDs that clients choose.
 const MADE_UP: u64 = 1 << 63;
 
-/// The way from an HTTP handler to the machine.
+/// The state that connects HTTP handlers to the driver.
 #[derive(Debug)]
 pub(crate) struct Api {
     node: NodeId,
@@ -68,7 +67,7 @@ pub(crate) struct Api {
     calls: mpsc::Sender<Call>,
     wishes: mpsc::Sender<Wish>,
     term: Arc<AtomicU64>,
-    /// Makes client identities that no other life of any node makes.
+    /// Generates client IDs that are unique across nodes and incarnations.
     identities: Seed,
     made_up: AtomicU64,
 }
@@ -88,7 +87,8 @@ impl Api {
         Arc::new(Api { node, mode, peers, calls, wishes, term, identities, made_up: AtomicU64::new(0) })
     }
 
-    /// Asks the machine. Every way in which no answer comes is told apart by what is known then.
+    /// Submits an operation to the machine. A missing reply is a definite failure only if the machine never accepted
+    /// the request.
     async fn ask(&self, who: Asker, op: Op) -> Reply {
         let (reply, answer) = oneshot::channel();
         if self.calls.try_send(Call { who, op, reply }).is_err() {
@@ -97,7 +97,7 @@ impl Api {
         match timeout(PATIENCE, answer).await {
             Ok(Ok(Some(reply))) => reply,
             Ok(Ok(None)) => self.refuse(Disposition::Fail, "not-supported"),
-            // The machine had it.
+            // The machine received the request, so the outcome is indeterminate.
             Ok(Err(_)) | Err(_) => self.refuse(Disposition::Unknown, "unknown"),
         }
     }
@@ -106,25 +106,25 @@ impl Api {
         Reply::refused(disposition, error).by(self.node, self.term.load(Ordering::Relaxed))
     }
 
-    /// The request's identity from its headers, or one made up.
+    /// Reads the request's client ID and sequence number from the headers, or generates them.
     fn asker(&self, headers: &HeaderMap) -> Result<Asker, Bad> {
         let client = number(headers, "duress-client")?;
         let sequence = number(headers, "duress-sequence")?;
         let (client, sequence) = match (client, sequence) {
             (Some(client), Some(sequence)) => (client, sequence),
-            // One identity for each request: then none can supersede another.
+            // A fresh client ID per request prevents requests from superseding each other.
             (None, None) => {
                 let made_up = self.made_up.fetch_add(1, Ordering::Relaxed);
                 (self.identities.decide(&[made_up]).bits() | MADE_UP, 1)
             }
-            // A lock needs the same client all along, but its requests have no order of their own.
+            // Lock requests need a stable client ID, but have no sequence numbers of their own.
             (Some(client), None) => (client, clock::now().wall.as_nanos() as u64),
             (None, Some(_)) => return Err(Bad("`duress-sequence` needs `duress-client`".into())),
         };
         Ok(Asker { client, sequence })
     }
 
-    /// Runs one operation and puts the answer into HTTP.
+    /// Runs one operation and renders the reply as an HTTP response.
     async fn operation(&self, headers: &HeaderMap, uri: &Uri, body: &[u8]) -> HttpResponse {
         let asked = self.asker(headers).and_then(|who| Ok((who, parse::<Op>(body)?)));
         let (who, op) = match asked {
@@ -206,7 +206,7 @@ impl Api {
     }
 }
 
-/// What is wrong with a request, in words.
+/// The error message for an invalid request.
 #[derive(Debug)]
 struct Bad(String);
 
@@ -216,7 +216,7 @@ fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, Bad> {
     number.map(Some).ok_or_else(|| Bad(format!("the header `{name}` must be a whole number below 2^64")))
 }
 
-/// A JSON body or why there is none. The content type doesn't matter: `curl -d` sends its own.
+/// Parses a JSON body. Ignores the content type, because `curl -d` sets its own.
 fn parse<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Result<T, Bad> {
     serde_json::from_slice(bytes).map_err(|error| Bad(format!("the body is not what is expected here: {error}")))
 }
@@ -235,7 +235,7 @@ fn with_checksum(answer: &impl Serialize) -> HttpResponse {
     ([(checksum::CHECKSUM, checksum::of(&answer)), (header::CONTENT_TYPE, JSON)], answer).into_response()
 }
 
-/// What a program asks.
+/// The body of `POST /ask`.
 #[derive(Deserialize)]
 struct Question {
     #[serde(flatten)]
@@ -298,8 +298,7 @@ pub(crate) async fn serve(listener: TcpListener, router: Router) {
     }
 }
 
-/// Turns batching by the kernel off, and lets connections to clients that are gone without a
-/// word end: their places are few.
+/// Disables Nagle's algorithm and enables keepalive, so that vanished clients do not hold the limited connection slots.
 fn set_options(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     setsockopt(stream, sockopt::KeepAlive, &true)?;

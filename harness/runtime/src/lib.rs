@@ -1,14 +1,12 @@
-//! The tokio driver that runs a [`Machine`](duress_target_api::Machine) as a real process, with its
-//! log on a real disk, its peers on real sockets and its clients on HTTP; and the client of the
-//! bundled service.
+//! Runs a [`Machine`](duress_target_api::Machine) as a real process on tokio, with a log on disk, TCP connections to
+//! peers and an HTTP API. Also contains the client of the bundled service.
 //!
-//! - [`run_node`] is the whole life of a node of the bundled cluster; [`run_machine`] that of any
-//!   other machine's.
-//! - [`control`] is what a node and its controller say to each other, out of band.
-//! - [`client`] calls the service; [`client_host`] is a process that does so for a controller.
-//! - [`log`] is the write-ahead log as a file.
+//! - [`run_node`] and [`run_machine`] run a node until it shuts down.
+//! - [`control`] defines the out-of-band messages between a node and its controller.
+//! - [`client`] calls the service, and [`client_host`] is a process that does so for a controller.
+//! - [`log`] stores the write-ahead log in a file.
 //!
-//! Nothing here knows a protocol or judges a history.
+//! This crate is independent of any particular protocol or checker.
 
 mod addresses;
 mod checksum;

@@ -1,14 +1,12 @@
-//! The write-ahead log as a file.
+//! The write-ahead log file.
 //!
-//! The bytes are those of [`duress_target_api::wal`]; this module puts them on a disk so that what
-//! was reported durable survives SIGKILL at any instruction and, as far as `fdatasync` keeps its
-//! promise, a power cut. It knows nothing of what a record means.
+//! [`duress_target_api::wal`] defines the format, and records are opaque here. Records reported as durable survive
+//! SIGKILL at any instruction, and also power loss if `fdatasync` works as specified.
 //!
-//! - The file is filled with zeros ahead of the records, so that `fdatasync` of an append has no
-//!   metadata to write.
+//! - The file is preallocated with zeros, so `fdatasync` after an append writes no metadata.
 //! - Replacing the log writes `log.new`, syncs it, and renames it over `log`.
-//! - After a failed write or sync the log must not be used again: what is on the disk is not
-//!   known any more ("fsyncgate"), and only a restart's recovery finds out.
+//! - The log must not be used after a failed write or sync. The on-disk state is then unknown ("fsyncgate") until a
+//!   restart recovers it.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -20,28 +18,28 @@ use duress_target_api::wal::{self, Damage, Encode, EncodeError, Tail};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// The file of zeros grows by a half of what is used, within these bounds, in bytes.
+/// Bounds of a preallocation step, in bytes. Within them, a step is half the used length.
 const GROWTH: std::ops::RangeInclusive<u64> = 256 << 10..=4 << 20;
 
-/// For so long a file is tried to be opened when there are no descriptors left.
+/// The time limit for retrying `open` while file descriptors are exhausted.
 const DESCRIPTOR_PATIENCE: Duration = Duration::from_secs(120);
 /// The pause between two attempts.
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(20);
 
-/// No log may be longer, in bytes. Machines keep theirs far shorter by snapshots.
+/// Maximum log size, in bytes. Snapshots normally keep a log far smaller.
 pub const MAX_LOG: u64 = 4 << 30;
 
 /// Why a log can't be used.
 #[derive(Debug, Error)]
 pub enum LogError {
     /// The disk or the file system failed.
-    #[error("can't {doing} {path}: {source}", path = path.display())]
+    #[error("can't {action} {path}: {source}", path = path.display())]
     Io {
-        /// What was tried.
-        doing: &'static str,
-        /// On what.
+        /// The action that failed.
+        action: &'static str,
+        /// The affected path.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// Data that was once durable is gone.
@@ -49,7 +47,7 @@ pub enum LogError {
     Damaged {
         /// The log's file.
         path: PathBuf,
-        /// What is wrong, and where.
+        /// The kind and location of the corruption.
         damage: Damage,
     },
     /// Another process uses the same directory.
@@ -69,12 +67,12 @@ pub enum LogError {
     },
 }
 
-/// Turns an IO error into a [`LogError`] that says what was being done.
-fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
-    move |source| LogError::Io { doing, path: path.to_path_buf(), source }
+/// Wraps an IO error in a [`LogError`] with the action and path.
+fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
+    move |source| LogError::Io { action, path: path.to_path_buf(), source }
 }
 
-/// Reads a log's bytes: how long the records are together, and what follows them.
+/// Decodes a log. Returns the total length of the records and the state of the tail.
 pub type Reading<'r> = dyn FnMut(&[u8]) -> Result<(usize, Tail), Damage> + 'r;
 
 /// A node's log, open for appending. One process at a time.
@@ -83,11 +81,11 @@ pub struct Log {
     directory: PathBuf,
     path: PathBuf,
     file: File,
-    /// Records not yet handed to the file.
+    /// Records not yet written to the file.
     buffer: Vec<u8>,
-    /// Where the buffer goes: the length of the records in the file.
+    /// The length of the records in the file, which is the offset of the next write.
     written: u64,
-    /// How much of the file is known to be durable.
+    /// The length of the durable prefix.
     synced: u64,
     /// The file's length, zeros included.
     allocated: u64,
@@ -96,11 +94,10 @@ pub struct Log {
 }
 
 impl Log {
-    /// Opens the log in `directory`, making both if need be, and reads its records, oldest first.
+    /// Opens or creates the log and its `directory`, and returns the records, oldest first.
     ///
-    /// A torn tail is cut off. Everything that is returned is durable: what had been written but
-    /// not synced by an earlier life is written again and synced first, since the machine will
-    /// rely on it.
+    /// A torn tail is truncated. All returned records are durable: data that an earlier incarnation wrote but did not
+    /// sync is rewritten and synced first, because the machine will rely on it.
     pub fn open<R: DeserializeOwned>(directory: &Path) -> Result<(Log, Vec<R>), LogError> {
         let mut records = Vec::new();
         let log = Log::open_with(directory, &mut |bytes| {
@@ -133,12 +130,12 @@ impl Log {
         let length = whole as u64;
         let mut allocated = length.max(bytes.len() as u64);
         if tail == Tail::Torn {
-            // What a later append does not cover must not be taken for records one day.
+            // Otherwise, leftover bytes beyond a later append could be mistaken for records.
             file.set_len(length).map_err(failed("cut the torn tail off", &path))?;
             allocated = length;
         }
-        // After a sync that failed, Linux takes what it should have written for clean: it can be read,
-        // and the next sync succeeds without it. Only what is written again is synced again.
+        // After a failed fsync, Linux marks the unwritten pages clean. They remain readable, but the next fsync skips
+        // them unless they are rewritten.
         file.write_all_at(bytes.get(..whole).unwrap_or(&bytes), 0).map_err(failed("write again", &path))?;
         file.sync_all().map_err(failed("sync", &path))?;
         sync_directory(directory)?;
@@ -160,8 +157,7 @@ impl Log {
         Ok(wal::encode(record, self.synced, &mut self.buffer)?)
     }
 
-    /// Hands everything appended to the file. It survives the process from here on, but not the
-    /// machine.
+    /// Writes the buffered records to the file. They then survive a process crash, but not a host crash.
     pub fn write(&mut self) -> Result<(), LogError> {
         if self.buffer.is_empty() {
             return Ok(());
@@ -189,15 +185,14 @@ impl Log {
         Ok(())
     }
 
-    /// Replaces the whole log by `records`, durably and atomically. What was appended and not yet
-    /// written is dropped with the rest of the old log.
+    /// Replaces the whole log with `records`, durably and atomically. Buffered records are discarded with the old log.
     pub fn rewrite(&mut self, records: &[&dyn Encode]) -> Result<(), LogError> {
         let mut bytes = wal::encode_whole(records)?;
         let length = bytes.len() as u64;
         if length > MAX_LOG {
             return Err(LogError::Full { path: self.path.clone() });
         }
-        // Room to append without growing at once; the file system finds the blocks for it now.
+        // Preallocate space for the next appends.
         bytes.resize(bytes.len() + growth(length) as usize, 0);
         let new = self.directory.join("log.new");
         let file = patiently(|| OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&new))
@@ -214,7 +209,7 @@ impl Log {
         Ok(())
     }
 
-    /// How many bytes of records are known to be durable.
+    /// The length of the durable records, in bytes.
     pub fn durable_length(&self) -> u64 {
         self.synced
     }
@@ -246,8 +241,8 @@ fn lock(directory: &Path) -> Result<File, LogError> {
     }
 }
 
-/// Opens a file. While the process or the machine is out of descriptors, which is no fault of the
-/// disk's and says nothing of what is on it, it is tried again, for a while.
+/// Calls `open`, retrying for a bounded time while file descriptors are exhausted. Exhaustion is not a disk failure and
+/// does not affect stored data.
 fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
     let deadline = Instant::now() + DESCRIPTOR_PATIENCE;
     loop {
@@ -335,7 +330,7 @@ mod tests {
             fs::write(&path, &bytes).unwrap();
             let found = Log::open::<Record>(directory.path());
             assert!(matches!(found, Err(LogError::Damaged { .. })), "byte {place}: {found:?}");
-            // And nothing was cut off: once the damage is mended, all is there.
+            // The log was not truncated, so repairing the corruption restores every record.
             assert_eq!(fs::read(&path).unwrap(), bytes, "byte {place}");
         }
         fs::write(&path, &whole).unwrap();
@@ -378,10 +373,11 @@ mod tests {
         let error = Log::open::<Record>(directory.path()).unwrap_err();
         let text = error.to_string();
         assert!(text.contains("log is damaged: log record 1 at byte 20"), "{text}");
-        assert_eq!(fs::read(&path).unwrap(), bytes, "a damaged log is left as it is, for whoever repairs it");
+        assert_eq!(fs::read(&path).unwrap(), bytes, "a corrupt log must be preserved for repair");
     }
 
-    /// A log of some records, each with whether it was synced, and the length that was durable.
+    /// Writes `records`, syncing after the flagged ones. Returns the number of durable records, the file's bytes and
+    /// the durable length.
     fn written(directory: &Path, records: &[(Record, bool)]) -> (usize, Vec<u8>, u64) {
         let (mut log, _) = open(directory);
         let mut durable = 0;
@@ -410,7 +406,7 @@ mod tests {
             let all: Vec<Record> = records.iter().map(|(record, _)| record.clone()).collect();
             let path = directory.path().join("log");
             let end = bytes.iter().rposition(|b| *b != 0).unwrap_or(0) + 1;
-            // Whatever was not durable may be missing, zero or rubbish.
+            // Data that was not durable may be missing, zeroed or garbage.
             for cut in (length as usize..=end).step_by(3) {
                 let mut torn = bytes[..cut.min(bytes.len())].to_vec();
                 torn.extend_from_slice(&rubbish);
@@ -418,7 +414,7 @@ mod tests {
                 let (mut log, found) = open(directory.path());
                 prop_assert!(found.len() >= durable, "{} of {durable} durable records", found.len());
                 prop_assert_eq!(&found[..], &all[..found.len()]);
-                // The log goes on behind what was recovered, and the torn tail does not come back.
+                // Appends continue after the recovered records, and the torn tail does not reappear.
                 log.append(&b"next".to_vec()).unwrap();
                 log.sync().unwrap();
                 drop(log);

@@ -1,5 +1,4 @@
-//! One node as a process: puts the log, the driver, the transport, the HTTP side and the control
-//! channel together.
+//! Assembles a node process from the log, driver, transport, HTTP server and control channel.
 
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
@@ -26,38 +25,38 @@ use crate::log::Log;
 use crate::outputs::Outputs;
 use crate::transport::{self, Links};
 
-/// How many batches of messages, requests or wishes may wait for the driver.
+/// The capacity of each of the driver's input channels.
 const QUEUE: usize = 1024;
 
-/// How many reports may wait for the controller.
+/// Maximum number of reports queued for the controller.
 const REPORTS: usize = 16 << 10;
 
-/// Everything about one node of a cluster of machines.
+/// The complete configuration of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// Which node it is: its position in `peers`.
+    /// The node's ID, which is its index in `peers`.
     pub id: NodeId,
-    /// The cluster's name: nodes of clusters with other names are turned away. One without a name
-    /// goes by the addresses of its nodes, which then must not change.
+    /// The cluster's name. Peers from other clusters are rejected. An unnamed cluster is identified by its node
+    /// addresses, which then must not change.
     #[serde(default)]
     pub cluster: Option<String>,
     /// The node-to-node address of every node, its own included.
     pub peers: Vec<SocketAddr>,
-    /// Where it answers HTTP.
+    /// The HTTP listen address.
     pub http: SocketAddr,
-    /// Where every node answers HTTP, as clients reach it: for redirects.
+    /// The client-facing HTTP address of every node, used for redirects.
     pub http_peers: Vec<SocketAddr>,
-    /// Where its log is. No other process may use the directory.
+    /// The log directory. No other process may use it.
     #[serde(with = "any_path")]
     pub data_dir: PathBuf,
-    /// The name of the target that it runs.
+    /// The name of the target to run.
     pub target: String,
-    /// The configuration of its machine.
+    /// The state machine's configuration.
     pub config: serde_json::Value,
 }
 
-/// Paths as text, and those that are none as bytes.
+/// Serializes a path as a string, or as bytes if it is not UTF-8.
 mod any_path {
     use std::ffi::OsString;
     use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -88,7 +87,7 @@ mod any_path {
     }
 }
 
-/// Runs a node of a cluster of these machines; see [`run_machine`].
+/// Runs a node of protocol `P` from a serialized configuration. See [`run_machine`].
 pub fn run_node<P: Protocol>(
     config: NodeConfig,
     control: Option<UnixStream>,
@@ -113,29 +112,30 @@ fn run_configured(
     run_member(Place { id, cluster, peers, http, http_peers, data_dir, mode }, member, control)
 }
 
-/// Everything about a node except what it runs.
+/// The protocol-independent part of a node's configuration.
 #[derive(Clone, Debug)]
 pub struct Place {
-    /// Which node it is: its position in `peers`.
+    /// The node's ID, which is its index in `peers`.
     pub id: NodeId,
     /// The cluster's name, if it has one.
     pub cluster: Option<String>,
     /// The node-to-node address of every node, its own included.
     pub peers: Vec<SocketAddr>,
-    /// Where it answers HTTP.
+    /// The HTTP listen address.
     pub http: SocketAddr,
-    /// Where every node answers HTTP, as clients reach it: for redirects.
+    /// The client-facing HTTP address of every node, used for redirects.
     pub http_peers: Vec<SocketAddr>,
-    /// Where its log is.
+    /// The log directory.
     pub data_dir: PathBuf,
-    /// What `GET /status` calls the mode.
+    /// The `mode` that `GET /status` reports.
     pub mode: &'static str,
 }
 
-/// Runs a machine as this process's node until it is told to shut down, over `control` or never.
+/// Runs a state machine as this process's node. Blocks until a shutdown command arrives on `control`, or forever
+/// without one.
 ///
-/// Blocks. Returns an error when the node can't start, and when its disk fails: the process
-/// should then say so and exit with a code other than zero.
+/// Returns an error if the node cannot start or its disk fails. The caller should then print the error and exit with a
+/// nonzero status.
 pub fn run_machine<M: Protocol + Clone>(
     place: Place,
     config: &M::Config,
@@ -165,7 +165,7 @@ fn run_member(place: Place, mut member: Box<dyn Member>, control: Option<UnixStr
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|source| NodeError::System { doing: "start a runtime", source })?;
+        .map_err(|source| NodeError::System { action: "start a runtime", source })?;
     runtime.block_on(run(place, member, control, log))
 }
 
@@ -174,7 +174,7 @@ async fn run(place: Place, member: Box<dyn Member>, control: Option<UnixStream>,
     let peers = listen("other nodes", own).await?;
     let clients = listen("HTTP", place.http).await?;
     let (disk, progress) =
-        Disk::start(log).map_err(|source| NodeError::System { doing: "start the disk thread", source })?;
+        Disk::start(log).map_err(|source| NodeError::System { action: "start the disk thread", source })?;
     let (received_in, received) = mpsc::channel(QUEUE);
     let (calls_in, calls) = mpsc::channel(QUEUE);
     let (wishes_in, wishes) = mpsc::channel(QUEUE);
@@ -193,17 +193,17 @@ async fn run(place: Place, member: Box<dyn Member>, control: Option<UnixStream>,
     driver.run(Inputs { received, calls, wishes, progress }).await
 }
 
-async fn listen(what: &'static str, address: SocketAddr) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(address).await.map_err(|source| NodeError::Listen { what, address, source })
+async fn listen(purpose: &'static str, address: SocketAddr) -> Result<TcpListener, NodeError> {
+    TcpListener::bind(address).await.map_err(|source| NodeError::Listen { purpose, address, source })
 }
 
-/// Starts the two sides of the control channel. When it closes, the node goes on without it.
+/// Spawns the control channel's reader and writer. The node keeps running if the channel closes.
 fn start_control(
     stream: UnixStream,
     wishes: mpsc::Sender<Wish>,
     (peers, clients): (Arc<Addresses>, Arc<Addresses>),
 ) -> Result<mpsc::Sender<Report>, NodeError> {
-    let refused = |source| NodeError::System { doing: "use the control channel", source };
+    let refused = |source| NodeError::System { action: "use the control channel", source };
     stream.set_nonblocking(true).map_err(refused)?;
     let stream = tokio::net::UnixStream::from_std(stream).map_err(refused)?;
     let (reading, mut writing) = stream.into_split();

@@ -13,7 +13,7 @@ use crate::control::Report;
 use crate::disk::Disk;
 use crate::transport::Links;
 
-/// A request that the machine has, and where its answer goes.
+/// A request that the machine is processing, and its reply channel.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) op: Op,
@@ -22,22 +22,22 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     pub(crate) fn answer(self, reply: Option<Reply>) {
-        // Whoever asked may have hung up.
+        // The client may have disconnected.
         let _ = self.reply.send(reply);
     }
 }
 
-/// Where effects go.
+/// The destinations of a machine's effects.
 #[derive(Debug)]
 pub(crate) struct Outputs {
     pub(crate) links: Links,
     pub(crate) disk: Disk,
     reports: Option<mpsc::Sender<Report>>,
     pub(crate) reports_dropped: u64,
-    /// The term last heard of, for answers that are given without asking the machine.
+    /// The last observed term, for replies that bypass the machine.
     pub(crate) term: Arc<AtomicU64>,
     pub(crate) waiting: BTreeMap<RequestId, Waiting>,
-    /// Whether the machine has said that it is something else now.
+    /// Whether the machine has reported a status change.
     pub(crate) changed: bool,
 }
 
@@ -51,7 +51,7 @@ impl Outputs {
         Outputs { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), changed: false }
     }
 
-    /// Whoever waits for the answer to a request, if somebody still does.
+    /// Removes and returns a request, if it is still pending.
     pub(crate) fn waiting(&mut self, id: RequestId) -> Option<Waiting> {
         self.waiting.remove(&id)
     }
@@ -64,7 +64,7 @@ impl Outputs {
         }
     }
 
-    /// Passes on what the machine says of itself.
+    /// Forwards an observation to the controller.
     pub(crate) fn observe(&mut self, observation: Observation) {
         if let Observation::Status(status) = &observation {
             self.term.store(status.term, Ordering::Relaxed);
@@ -74,7 +74,7 @@ impl Outputs {
         self.report(Report::Observation(observation));
     }
 
-    /// Asks for another node to be shut off.
+    /// Asks the controller to fence another node.
     pub(crate) fn fence(&mut self, node: NodeId) {
         self.report(Report::Fence { node });
     }

@@ -1,7 +1,7 @@
-//! One server that is asked over HTTP.
+//! A pool of HTTP connections to one server.
 //!
-//! Its one duty beside carrying requests is to tell "certainly not sent" from "may have been sent", and to
-//! say the latter in doubt.
+//! The pool distinguishes requests that were definitely not sent from those that may have been. In doubt, it reports
+//! the latter.
 
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,27 +18,27 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How long a connection may take to be made, at most.
+/// The time limit for establishing a connection.
 const CONNECT: Duration = Duration::from_millis(500);
 
-/// How many idle connections to one server are kept.
+/// Maximum number of idle connections to one server.
 const MAX_IDLE: usize = 64;
 
-/// The longest answer, in bytes: a scan of everything.
+/// Maximum response size, in bytes. Sized for a full scan.
 const MAX_ANSWER: usize = 64 << 20;
 
-/// What is sent.
+/// An HTTP request with a buffered body.
 pub type Request = hyper::Request<Full<Bytes>>;
 
-/// A server, with connections that are kept for the next request. Each request has one of its own while
-/// it waits. Needs a tokio runtime with time and IO enabled.
+/// Keep-alive connections to one server. Each request in flight has its own connection. Requires a tokio runtime with
+/// time and IO enabled.
 #[derive(Debug)]
 pub struct Server {
     at: Mutex<At>,
     idle: Mutex<Vec<Connection>>,
 }
 
-/// Where a server is.
+/// The address of a server.
 #[derive(Clone, Debug)]
 struct At {
     address: SocketAddr,
@@ -58,20 +58,19 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Server {
-    /// The server at this address. No connection is made yet.
+    /// Creates an empty pool. Connections are opened on demand.
     pub fn new(address: SocketAddr) -> Server {
         Server { at: Mutex::new(At::new(address)), idle: Mutex::default() }
     }
 
-    /// It answers at another address from now on. What is on its way to the old one is as lost as it is
-    /// without this.
+    /// Updates the server's address. Requests in flight to the old address are not redirected.
     pub fn moved(&self, address: SocketAddr) {
         *lock(&self.at) = At::new(address);
         lock(&self.idle).clear();
     }
 
-    /// Sends one request, which gets its `Host` here, and waits for its answer, of which `read` makes what
-    /// is wanted. An answer that it can't read says nothing: the request may have taken effect.
+    /// Sends one request, adding its `Host` header, and decodes the response with `read`. If decoding fails, the
+    /// outcome is indeterminate.
     pub async fn ask<T>(
         &self,
         request: impl Fn() -> Request,
@@ -81,7 +80,7 @@ impl Server {
         let deadline = Instant::now() + within;
         loop {
             let At { address, host } = lock(&self.at).clone();
-            // The one used last is the likeliest to be alive.
+            // The most recently used connection is the most likely to be alive.
             let idle = lock(&self.idle).pop();
             let reused = idle.is_some();
             let mut connection = match idle {
@@ -102,7 +101,7 @@ impl Server {
                     }
                     return Event::Answered(answer);
                 }
-                // An idle connection that had broken: the next one may be whole.
+                // The pooled connection was stale. Try the next one.
                 Ok(Exchange::NotSent) if reused => {}
                 Ok(Exchange::NotSent) => return Event::NotSent,
                 Ok(Exchange::Lost) | Err(_) => return Event::Lost,
@@ -111,7 +110,7 @@ impl Server {
     }
 }
 
-/// What became of one request on one connection.
+/// The outcome of one request on one connection.
 enum Exchange {
     Answered(Parts, Bytes),
     NotSent,
@@ -137,7 +136,7 @@ impl Connection {
         stream.set_nodelay(true)?;
         let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         let task = tokio::spawn(async move {
-            // What ends a connection is learnt from the request that was on it.
+            // The request in flight reports any connection error.
             let _ = connection.await;
         });
         Ok(Connection { sender, task })
@@ -149,13 +148,13 @@ impl Connection {
         }
         let response = match self.sender.try_send_request(request).await {
             Ok(response) => response,
-            // The request comes back only if not a byte of it was written.
+            // hyper returns the request only if none of it was written.
             Err(mut error) => return if error.take_message().is_some() { Exchange::NotSent } else { Exchange::Lost },
         };
         let (head, body) = response.into_parts();
         match Limited::new(body, MAX_ANSWER).collect().await {
             Ok(body) => Exchange::Answered(head, body.to_bytes()),
-            // Cut off.
+            // The body is incomplete.
             Err(_) => Exchange::Lost,
         }
     }

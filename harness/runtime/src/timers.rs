@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-/// Timers by name, each set at most once. A machine has few, so they stand in a row.
+/// Named timers, each set at most once. A machine has few, so a vector suffices.
 #[derive(Debug)]
 pub(crate) struct Timers<T> {
-    /// What each is called, when it runs out, and how many were set before it.
+    /// Each timer's name, deadline and sequence number.
     set: Vec<(T, Duration, u64)>,
     count: u64,
 }
@@ -17,21 +17,21 @@ impl<T> Default for Timers<T> {
 }
 
 impl<T: Copy + Eq> Timers<T> {
-    /// Sets a timer, or moves it.
+    /// Sets or reschedules a timer.
     pub(crate) fn set(&mut self, timer: T, deadline: Duration) {
         self.cancel(timer);
         self.count += 1;
         self.set.push((timer, deadline, self.count));
     }
 
-    /// Forgets a timer, if it is set.
+    /// Cancels a timer, if it is set.
     pub(crate) fn cancel(&mut self, timer: T) {
         if let Some(at) = self.set.iter().position(|(name, ..)| *name == timer) {
             self.set.swap_remove(at);
         }
     }
 
-    /// The one that runs out first, and of equals the one set first.
+    /// The index and deadline of the earliest timer. Ties go to the timer that was set first.
     fn first(&self) -> Option<(usize, Duration)> {
         let mut first: Option<(usize, (Duration, u64))> = None;
         for (at, (_, deadline, count)) in self.set.iter().enumerate() {
@@ -42,12 +42,12 @@ impl<T: Copy + Eq> Timers<T> {
         first.map(|(at, (deadline, _))| (at, deadline))
     }
 
-    /// When the next timer runs out.
+    /// The earliest deadline.
     pub(crate) fn next(&self) -> Option<Duration> {
         self.first().map(|(_, deadline)| deadline)
     }
 
-    /// Takes one timer that has run out by `now`, the earliest first.
+    /// Removes the earliest timer if it has expired by `now`.
     pub(crate) fn pop(&mut self, now: Duration) -> Option<T> {
         let (at, deadline) = self.first()?;
         (deadline <= now).then(|| self.set.swap_remove(at).0)

@@ -1,9 +1,8 @@
-//! Messages between nodes: one TCP connection to each peer.
+//! The transport between nodes: one TCP connection to each peer.
 //!
-//! Messages may be lost, and machines expect it; what matters here is that a link which was cut
-//! for long carries messages again soon after it heals. TCP alone would sit in its exponential
-//! back-off for as long again, so a connection whose data is not acknowledged for
-//! [`UNACKNOWLEDGED`] is given up, and new ones are tried all the while.
+//! State machines tolerate message loss, but a link must recover quickly after a long partition heals. TCP's
+//! exponential backoff could double the outage. A connection is therefore closed when its data stays unacknowledged for
+//! [`UNACKNOWLEDGED`], and the transport keeps reconnecting.
 
 use std::mem;
 use std::net::SocketAddr;
@@ -25,39 +24,39 @@ use tracing::{debug, info, warn};
 use crate::addresses::Addresses;
 use crate::frame::{self, FrameError, Reader};
 
-/// The version of what nodes say to each other.
+/// The version of the peer protocol.
 const VERSION: u32 = 1;
 
 /// The longest frame between nodes, in bytes.
 const MAX_FRAME: usize = 16 << 20;
 
-/// How much may wait for a connected peer, in bytes; what comes on top is dropped. A single
-/// larger message passes when nothing else waits.
+/// Maximum bytes queued for a connected peer. Further messages are dropped, but an empty queue accepts one larger
+/// message.
 const MAX_WAITING: usize = 8 << 20;
 
-/// How much is kept for a peer that can't be reached, in bytes: old news is worth little.
+/// Maximum bytes queued for a disconnected peer. The limit is small because stale messages have little value.
 const MAX_WAITING_UNCONNECTED: usize = 64 << 10;
 
 /// After this long without an acknowledgement a connection is dead.
 const UNACKNOWLEDGED: Duration = Duration::from_millis(1000);
 
-/// The pause between attempts to connect, growing from the first to the second.
+/// The initial and maximum reconnect backoff.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
-/// How long one attempt to connect may take. Attempts overlap, so that links with a long delay
-/// can be connected and healed ones are found soon.
+/// The timeout of one connection attempt. Attempts overlap, so that high-latency links can connect and healed links
+/// reconnect quickly.
 const CONNECT: Duration = Duration::from_secs(2);
 
-/// How many attempts to connect to one peer may be in progress.
+/// Maximum number of concurrent connection attempts per peer.
 const ATTEMPTS: usize = 8;
 
-/// How long an incoming connection may take to say who it is.
+/// The time limit for receiving the handshake on an incoming connection.
 const INTRODUCTION: Duration = Duration::from_secs(5);
 
-/// How many incoming connections may exist at once, per peer, dead ones included.
+/// Maximum number of incoming connections per peer, including dead ones.
 const INCOMING_PER_PEER: usize = 16;
 
-/// How many messages are handed to the driver at once at most.
+/// Maximum number of messages passed to the driver in one batch.
 const BATCH: usize = 256;
 
 /// The first frame of every connection.
@@ -76,11 +75,11 @@ pub(crate) struct Received {
     pub(crate) messages: Messages,
 }
 
-/// Some messages as they came, one behind the other.
+/// A batch of encoded messages in one buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Messages {
     bytes: Vec<u8>,
-    /// Where each ends.
+    /// The end offset of each message.
     ends: Vec<usize>,
 }
 
@@ -90,27 +89,25 @@ impl Messages {
         self.ends.push(self.bytes.len());
     }
 
-    /// Each by itself.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let starts = [0].into_iter().chain(self.ends.iter().copied());
         starts.zip(&self.ends).map(|(start, end)| &self.bytes[start..*end])
     }
 }
 
-/// A number for the cluster's name, so that nodes of another one are turned away. One without a name
-/// is named by where its members are.
+/// Hashes the cluster's name, or its node addresses if it has no name. The handshake rejects peers with another ID.
 pub(crate) fn cluster_id(name: Option<&str>, peers: &[SocketAddr]) -> u64 {
     let members = || peers.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(" ");
     Seed(u64::from(VERSION)).derive(&name.map_or_else(members, String::from)).0
 }
 
-/// The sending half: what waits for each peer.
+/// The outgoing message queues, one per peer.
 #[derive(Debug)]
 pub(crate) struct Links {
     peers: Vec<Option<Arc<Outbox>>>,
-    /// Peers that got something since the last flush.
+    /// The peers with messages queued since the last flush.
     touched: Vec<usize>,
-    /// How many messages were sent in this life, and how many bytes.
+    /// The messages and bytes sent in this incarnation.
     pub(crate) sent: (u64, u64),
 }
 
@@ -141,7 +138,7 @@ impl Outbox {
 }
 
 impl Links {
-    /// Starts connecting to every other of these nodes. Must be called on a runtime.
+    /// Starts connecting to all peers. Must be called within a tokio runtime.
     pub(crate) fn start(me: NodeId, cluster: u64, nodes: usize, peers: &Addresses) -> Links {
         let connect = |index: usize| {
             let to = NodeId(index as u16);
@@ -180,7 +177,7 @@ impl Links {
         }
     }
 
-    /// Lets what was queued go.
+    /// Wakes the sender tasks that have queued messages.
     pub(crate) fn flush(&mut self) {
         for index in self.touched.drain(..) {
             if let Some(Some(outbox)) = self.peers.get(index) {
@@ -190,7 +187,7 @@ impl Links {
     }
 }
 
-/// Connects to a peer, sends what waits for it, and begins anew when the connection breaks.
+/// Sends queued messages to a peer, and reconnects whenever the connection fails.
 async fn keep_connected(hello: Hello, mut address: watch::Receiver<SocketAddr>, outbox: Arc<Outbox>) {
     loop {
         let stream = connect(&address).await;
@@ -206,7 +203,7 @@ async fn keep_connected(hello: Hello, mut address: watch::Receiver<SocketAddr>, 
     }
 }
 
-/// Waits until the peer is somewhere else.
+/// Waits until the peer's address changes.
 async fn moved(address: &mut watch::Receiver<SocketAddr>) {
     if address.changed().await.is_err() {
         std::future::pending().await
@@ -237,7 +234,7 @@ async fn connect(address: &watch::Receiver<SocketAddr>) -> TcpStream {
     }
 }
 
-/// Sends until the connection breaks; says why it did.
+/// Sends messages until the connection fails, and returns the error.
 async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameError {
     if let Err(error) = set_options(&stream) {
         return error.into();
@@ -247,7 +244,7 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
         return error;
     }
     let (mut reading, mut writing) = stream.split();
-    // The peer never writes: whatever the reading half brings is the end of the connection.
+    // The peer never writes, so any completed read means that the connection has ended.
     let broken = async {
         match reading.read(&mut [0; 1]).await {
             Ok(_) => FrameError::Cut,
@@ -278,7 +275,7 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
     }
 }
 
-/// Turns batching by the kernel off and early death on.
+/// Disables Nagle's algorithm and sets `TCP_USER_TIMEOUT` to detect dead connections early.
 fn set_options(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let unacknowledged = u32::try_from(UNACKNOWLEDGED.as_millis()).unwrap_or(u32::MAX);
@@ -286,7 +283,7 @@ fn set_options(stream: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Accepts the connections of peers and hands what they say to `received`.
+/// Accepts connections from peers and forwards their messages to `received`.
 pub(crate) async fn accept(
     me: NodeId,
     cluster: u64,
@@ -315,7 +312,7 @@ pub(crate) async fn accept(
             let mut reader = Reader::sealed(stream, MAX_FRAME);
             let hello = match timeout(INTRODUCTION, reader.next::<Hello>()).await {
                 Ok(Ok(Some(hello))) => hello,
-                // An attempt to connect that lost its race says nothing and goes.
+                // The loser of two concurrent connection attempts closes without a handshake.
                 Ok(Ok(None)) | Err(_) => return,
                 Ok(Err(error)) => return warn!("a connection without a proper hello: {error}"),
             };
@@ -326,7 +323,7 @@ pub(crate) async fn accept(
             if let Ok(handle) = take.await {
                 let mut current = current.lock().unwrap_or_else(PoisonError::into_inner);
                 if let Some(old) = current[from].replace(handle) {
-                    // The peer has begun anew: the old connection will never say anything again.
+                    // The peer has reconnected, so the old connection is dead.
                     old.abort();
                 }
             }

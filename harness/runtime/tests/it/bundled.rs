@@ -20,7 +20,7 @@ use crate::support::{Layout, Process, answer, call, child, eventually, http, op,
 
 const NODES: u16 = 3;
 
-/// A node, when started as a child with its configuration.
+/// The entry point of a node's child process. Does nothing in a normal test run.
 #[test]
 fn child_node() {
     let Some(config) = child() else { return };
@@ -42,7 +42,7 @@ fn start(layout: &Layout, id: u16, target: &Config) -> Process {
     Process::again("bundled::child_node", &serde_json::to_string(&config).unwrap(), None)
 }
 
-/// Who leads, as most nodes see it.
+/// Waits for a leader that a majority agrees on.
 fn leader(layout: &Layout, except: Option<u16>) -> u16 {
     eventually("a leader", || {
         let others = (0..NODES).filter(|id| Some(*id) != except);
@@ -93,7 +93,7 @@ fn leaders_die_and_stop(target: &Config) {
         for _ in 0..count {
             sequence += 1;
             let op = write(&format!("k{}", sequence % 10), &sequence.to_string());
-            // Retried until it is certain: the service applies it once.
+            // The client retries until the outcome is definite, and the service deduplicates.
             let outcome = runtime.block_on(call(&client, 1, sequence, &op, NodeId((sequence % 3) as u16)));
             assert_eq!(answer(&outcome), Some(&Value::Nil), "write {sequence}: {outcome:?}");
         }
@@ -116,14 +116,14 @@ fn leaders_die_and_stop(target: &Config) {
     nodes[usize::from(stopped)].signal(Signal::SIGCONT);
     write_some(50);
 
-    // All at once, and back.
+    // Kill and restart all nodes at once.
     for node in &mut nodes {
         node.kill();
     }
     nodes = (0..NODES).map(|id| start(&layout, id, target)).collect();
     write_some(20);
 
-    // The nodes agree on what they have in common, once they have all of it.
+    // The digests match once all nodes have caught up.
     let digests = eventually("equal digests", || {
         let status = |id: u16| http(layout.http[usize::from(id)], "GET /status", "").ok().map(|(_, _, body)| body);
         let seen: Vec<_> = (0..NODES)
@@ -161,7 +161,7 @@ fn a_quorum_answers_while_one_node_is_dead() {
     nodes[0].kill();
     put(1, "2");
     nodes[0] = start(&layout, 0, &target);
-    assert_eq!(get(0), Some(2), "the node that was away reads what it missed");
+    assert_eq!(get(0), Some(2), "the restarted node must read the write that it missed");
     let (code, _, body) = op(layout.http[1], r#"{"f": "cas", "key": "k", "value": ["2", "3"]}"#).unwrap();
     assert_eq!((code, &body["error"], &body["definite"]), (501, &"not-supported".into(), &true.into()));
 }

@@ -1,5 +1,5 @@
-//! The client against a server that breaks connections at every point: what may have been
-//! received is never reported as failed.
+//! Tests the client against a server that breaks connections at every stage. A request that may have taken effect must
+//! never be reported as failed.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -18,7 +18,7 @@ use crate::support::{call, write};
 /// refuse: each of them may have taken effect.
 type Effective = Arc<Mutex<BTreeSet<u64>>>;
 
-/// Serves on a port, breaking what it can.
+/// Starts a server that fails in random ways.
 fn chaotic_server(seed: Seed, effective: Effective) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -60,13 +60,13 @@ fn serve(stream: TcpStream, seed: Seed, connection: u64, effective: &Effective) 
         );
         let mut answer = [head.as_bytes(), &body].concat();
         if what == 12 {
-            // One bit is wrong, so that it is not an answer any more, whatever it reads like.
+            // Flip one bit. The client must reject the response even if it still parses.
             effective.lock().unwrap().remove(&request);
             let bit = seed.decide(&[connection, exchange, 1]).below(body.len() as u64 * 8) as usize;
             answer[head.len() + bit / 8] ^= 1 << (bit % 8);
         }
         if what == 6 {
-            return stream.write_all(&answer[..answer.len() / 2]); // half an answer
+            return stream.write_all(&answer[..answer.len() / 2]); // a truncated response
         }
         stream.write_all(&answer)?;
         if what == 7 {
@@ -76,7 +76,7 @@ fn serve(stream: TcpStream, seed: Seed, connection: u64, effective: &Effective) 
     Ok(())
 }
 
-/// The number of the next request.
+/// Reads a request and returns its sequence number.
 fn read_request(reader: &mut impl BufRead) -> std::io::Result<Option<u64>> {
     let mut length = 0;
     loop {
@@ -94,7 +94,7 @@ fn read_request(reader: &mut impl BufRead) -> std::io::Result<Option<u64>> {
     let mut body = vec![0; length];
     reader.read_exact(&mut body)?;
     let question: serde_json::Value = serde_json::from_slice(&body)?;
-    question["sequence"].as_u64().map(Some).ok_or_else(|| std::io::Error::other("a question without its number"))
+    question["sequence"].as_u64().map(Some).ok_or_else(|| std::io::Error::other("the request has no sequence number"))
 }
 
 #[test]
@@ -145,6 +145,6 @@ fn what_may_have_happened_is_never_failed() {
             Outcome::Unknown { .. } => unknown += 1,
         }
     }
-    // Each kind is there, or the servers were not chaotic enough to test anything.
+    // Every outcome must occur, or the test is vacuous.
     assert!(ok > 300 && failed > 30 && unknown > 100, "{ok} ok, {failed} failed, {unknown} unknown");
 }

@@ -13,7 +13,7 @@ use nix::sys::signal::Signal;
 
 use crate::support::{Layout, Process, child, policy, read, spawn_toy, write};
 
-/// A client host, when started as a child with its configuration and its channel as its input.
+/// The entry point of a client host's child process. Stdin is the control channel.
 #[test]
 fn child_client_host() {
     let Some(config) = child() else { return };
@@ -31,7 +31,7 @@ impl Stage {
     fn new() -> Stage {
         let directory = tempfile::tempdir().unwrap();
         let layout = Layout::new(1, directory.path());
-        // It ends with the test program.
+        // The node's thread ends with the test process.
         let _node = spawn_toy(&layout, 0, None);
         let (channel, theirs) = UnixStream::pair().unwrap();
         channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -46,7 +46,7 @@ impl Stage {
     }
 
     fn hear(&mut self) -> Completion {
-        control::read_blocking(&mut self.channel).unwrap().expect("the client host still speaks")
+        control::read_blocking(&mut self.channel).unwrap().expect("the control channel is open")
     }
 
     fn perform(&mut self, call: u64, op: Op) {
@@ -75,7 +75,7 @@ impl Stage {
     }
 }
 
-/// An access that the client host did not go about.
+/// The completion of an access that the client host rejected locally.
 fn refused(call: u64) -> Completion {
     Completion::Refused { call, error: "lease-expired".into() }
 }
@@ -112,7 +112,7 @@ fn an_access_under_a_running_lease_reaches_the_resource_and_back() {
         stage.say(&Command::ResourceAnswer { call, refused: refused.clone() });
         assert_eq!(stage.hear(), Completion::Written { call, refused });
     }
-    // An answer that nobody waits for is passed over, and a lease given back is no lease.
+    // A duplicate resource response is ignored, and a released lease is invalid.
     stage.say(&Command::ResourceAnswer { call: 8, refused: None });
     stage.call(10, LockOp::Release { token: 4 }.on("l"));
     stage.access(11, Duration::ZERO);
@@ -132,7 +132,7 @@ fn a_pause_between_check_and_write_lets_a_stale_write_through() {
     let mut stage = Stage::new();
     let lease = Duration::from_millis(1500);
     stage.acquire(lease);
-    // It runs from some time before this.
+    // The lease started before this instant.
     let acquired = std::time::Instant::now();
     stage.access(2, Duration::from_millis(1000));
     // An answer to a later command shows that the access has passed its check.
@@ -145,7 +145,7 @@ fn a_pause_between_check_and_write_lets_a_stale_write_through() {
     stage.host.signal(Signal::SIGCONT);
     stage.channel.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     assert_eq!(stage.hear(), Completion::Write { call: 2, lock: "l".into(), token: 4 });
-    // The next check finds out.
+    // The next check detects the expiry.
     stage.access(4, Duration::ZERO);
     assert_eq!(stage.hear(), refused(4));
 }

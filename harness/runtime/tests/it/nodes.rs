@@ -1,5 +1,5 @@
-//! Nodes on the loopback: the HTTP API, the client, the control channel, and what signals and
-//! full disks do to them. With a toy machine; the bundled ones have their own tests.
+//! Tests of loopback nodes that run a toy machine: the HTTP API, the client, the control channel, signals and full
+//! disks. The bundled machines have their own tests.
 
 mod kv_routes;
 
@@ -21,12 +21,12 @@ fn block_on<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// What a write of this text reads as.
+/// The value that a read returns after `text` was written.
 fn value(text: &str) -> Value {
     text.parse().map_or_else(|_| Value::from(text), Value::Int)
 }
 
-/// A node of a toy cluster, when started as a child with its layout and number.
+/// The entry point of a toy node's child process. Does nothing in a normal test run.
 #[test]
 fn child_node() {
     let Some(config) = child() else { return };
@@ -134,7 +134,7 @@ fn no_answer_is_unknown_and_no_connection_is_failed() {
             matches!(&outcome, Outcome::Unknown { answer: Some(said) } if said.error.as_deref() == Some("unknown")),
             "{outcome:?}"
         );
-        // Nobody listens.
+        // The port is closed.
         let nobody = Client::new(crate::support::free_addresses(1), Policy { max_attempts: 3, ..short });
         let outcome = call(&nobody, 1, 3, &read("k"), NodeId(0)).await;
         assert_eq!(outcome, Outcome::Failed { answer: None });
@@ -143,14 +143,14 @@ fn no_answer_is_unknown_and_no_connection_is_failed() {
 
 #[test]
 fn a_server_that_hangs_up_makes_unknown_not_failed() {
-    // Reads the request, says nothing, and closes.
+    // The server reads the first request and closes without responding.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let server = std::thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         let mut head = [0; 16];
         stream.read_exact(&mut head).unwrap();
-        // An answer cut off half-way, the second time.
+        // The second response is truncated.
         let (mut second, _) = listener.accept().unwrap();
         drop(stream);
         second.read_exact(&mut head).unwrap();
@@ -179,7 +179,7 @@ fn the_control_channel_reports_and_orders() {
     assert!(matches!(next(), Report::Observation(Observation::Status(_))));
     assert!(matches!(next(), Report::Status { .. }));
     assert_eq!(next(), Report::Ready);
-    // Ready means ready.
+    // HTTP must work as soon as the node reports that it is ready.
     assert_eq!(http(layout.http[0], "GET /status", "").unwrap().0, 200);
     // The timer of the machine, and two periodic reports.
     let mut committed = false;
@@ -227,9 +227,9 @@ fn acknowledged_writes_survive_sigkill_and_peers_reconnect() {
             let client = Client::new(layout.http.clone(), policy);
             let outcome = call(&client, 1, 0, &read("k"), NodeId(0)).await;
             if life > 0 {
-                assert_eq!(answer(&outcome), Some(&value(&written.to_string())), "life {life}");
+                assert_eq!(answer(&outcome), Some(&value(&written.to_string())), "incarnation {life}");
             }
-            // The first write of a life may be lost with a connection that nobody knew to be dead.
+            // The first write after a restart may be lost on a stale connection.
             let mut acknowledged = 0;
             while acknowledged < 30 {
                 written += 1;
@@ -297,7 +297,7 @@ fn a_full_disk_stops_the_node_and_it_says_so() {
     node.0.stdout.take().unwrap().read_to_string(&mut said).unwrap();
     assert_eq!(node.0.wait().unwrap().code(), Some(1));
     assert!(said.contains("NODE ENDED: the log can't be written, so this node stops: can't extend"), "{said}");
-    // What was acknowledged is there when the disk has room again.
+    // Acknowledged writes are readable once the disk has space again.
     let _node = Process::again("nodes::child_node", &child_config(&layout, 0), None);
     assert!(acknowledged > 0);
     for key in 0..acknowledged {
@@ -326,7 +326,7 @@ fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
         let client = Client::new(layout.http.clone(), policy());
         let put = async |value: &str| call(&client, 1, 1, &write("k", value), NodeId(0)).await;
         assert!(matches!(put("before").await, Outcome::Ok { .. }));
-        // More than it has descriptors for; the system takes them in all the same.
+        // Open more connections than the node has descriptors. The kernel queues the excess.
         let crowd: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(layout.http[0]).unwrap()).collect();
         eventually("all are in use", || if open() >= 40 { Ok(()) } else { Err(open()) });
         let used = || {
@@ -334,7 +334,7 @@ fn a_node_out_of_descriptors_serves_whom_it_has_and_rests() {
             Duration::from(nix::time::clock_gettime(clock).unwrap())
         };
         let (began, before) = (std::time::Instant::now(), used());
-        // The connection that was made before goes on.
+        // The existing connection still works.
         for i in 0..20 {
             assert!(matches!(put(&i.to_string()).await, Outcome::Ok { .. }));
         }
@@ -376,7 +376,7 @@ fn rubbish_from_a_peer_closes_the_connection_and_hurts_nothing() {
             other => panic!("not closed after {rubbish:?}: {other:?}"),
         }
     }
-    // The true peer's connection works on: a write needs both nodes.
+    // A write needs both nodes, so this shows that the real peer's connection still works.
     let (code, _, body) = eventually("a write", || op(layout.http[0], r#"{"f": "write", "key": "k", "value": "1"}"#));
     assert_eq!(code, 200, "{body}");
 }

@@ -1,7 +1,7 @@
-//! What the tests of real nodes share: a toy machine, and nodes as processes of their own.
+//! Shared test fixtures: a toy state machine, and nodes in child processes.
 //!
-//! A node runs in a process of the test program itself, started anew with one test selected that
-//! does nothing unless it finds its configuration in the environment.
+//! A child is the test binary itself, re-executed with one test selected. That test does nothing unless its
+//! configuration is in the environment.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpStream};
@@ -32,7 +32,7 @@ pub(crate) struct Toy {
     nodes: u16,
     values: BTreeMap<Key, Value>,
     journal: Journal<Toy>,
-    /// By log position: who waits, and how many nodes have it.
+    /// For each log position, the pending request and the number of acknowledgements.
     waiting: BTreeMap<u64, (RequestId, u16)>,
     position: u64,
 }
@@ -93,7 +93,7 @@ impl Machine for Toy {
                         for to in (1..self.nodes).map(NodeId) {
                             effects.send(to, Say::Store { position, key: key.clone(), value: value.clone() });
                         }
-                        // To oneself, by way of the journal: the effect is only a marker here.
+                        // The leader's own acknowledgement goes through the journal. The effect is only a marker.
                         let mine = Effect::Observe(Observation::Committed { index: position, digest: 0 });
                         self.journal.when_durable(mine, effects);
                         return;
@@ -143,7 +143,7 @@ impl Machine for Toy {
     }
 }
 
-/// It speaks as the bundled service does.
+/// The toy machine uses the bundled service's client protocol.
 impl Protocol for Toy {
     fn target() -> &'static dyn Target {
         Paxos::target()
@@ -162,17 +162,17 @@ impl Protocol for Toy {
     }
 }
 
-/// Addresses on the loopback that stay free, also while their node is dead: the host is this process's own, and the
-/// ports are below those that the kernel hands out to whoever asks for any.
+/// Loopback addresses that stay free even while their node is down. The IP address is derived from the PID, and the
+/// ports are below the ephemeral range.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let next = |_| SocketAddr::from(([127, 64 + high, middle, low], NEXT.fetch_add(1, Ordering::Relaxed)));
-    // Somebody may listen on all hosts.
+    // Another process may be listening on the wildcard address.
     (0..count + 100).map(next).filter(|address| TcpStream::connect(address).is_err()).take(count).collect()
 }
 
-/// Where the nodes of a test cluster are.
+/// The addresses and data directory of a test cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Layout {
     pub(crate) peers: Vec<SocketAddr>,
@@ -234,7 +234,7 @@ impl Process {
 
     pub(crate) fn signal(&self, signal: nix::sys::signal::Signal) {
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id() as i32), signal).unwrap();
-        // A signal takes a moment to stop it, in which it may still answer.
+        // SIGSTOP is asynchronous, so the process may briefly keep responding.
         while signal == nix::sys::signal::Signal::SIGSTOP && !self.is_stopped() {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -253,7 +253,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may be dead already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -273,7 +273,7 @@ pub(crate) fn child_control() -> UnixStream {
     UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned().unwrap())
 }
 
-/// Asks again until there is an answer, for ten seconds at most.
+/// Retries until success, for at most ten seconds.
 pub(crate) fn eventually<T, E: std::fmt::Debug>(what: &str, mut ask: impl FnMut() -> Result<T, E>) -> T {
     let started = Instant::now();
     loop {
@@ -307,7 +307,7 @@ pub(crate) async fn call(
     client.call(Asker { client: id, sequence }, op, first).await
 }
 
-/// What a call gave back, if it took effect.
+/// The result of a call, if it succeeded.
 pub(crate) fn answer(outcome: &Outcome<duress_target_api::Reply>) -> Option<&Any> {
     match outcome {
         Outcome::Ok { answer, .. } => Some(&answer.result),
@@ -323,12 +323,12 @@ pub(crate) fn read(key: &str) -> duress_core::history::Op {
     duress_core::history::Op::on(Function::Read, key, Any::Nil)
 }
 
-/// Asks a node for one operation, given as JSON, as a person would.
+/// Sends one JSON operation to `POST /op`.
 pub(crate) fn op(address: SocketAddr, op: &str) -> std::io::Result<(u16, String, serde_json::Value)> {
     http(address, "POST /op", op)
 }
 
-/// One HTTP request by hand: what curl would see. Returns the code, the headers and the body.
+/// Sends a raw HTTP request. Returns the status, headers and body.
 pub(crate) fn http(
     address: SocketAddr,
     request: &str,

@@ -1,5 +1,5 @@
-//! The log under SIGKILL: a real process appends, rewrites and says what is durable, and is
-//! killed at any moment.
+//! Tests the log under SIGKILL. A child process appends, rewrites and prints its durable position, and is killed at a
+//! random point.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -9,15 +9,15 @@ use duress_runtime::log::Log;
 
 use crate::support::{Process, child};
 
-/// Record `i` of a log whose records are consecutive numbers, with something of varying length.
+/// A sequence number and a payload of varying length.
 type Record = (u64, Vec<u8>);
 
 fn record(i: u64) -> Record {
     (i, vec![i as u8; (i * 37 % 500) as usize])
 }
 
-/// Appends for ever, when started as a child: goes on from what the log holds and prints each
-/// number once it is durable. Now and then the log is cut down to its last records.
+/// The child's entry point. Appends forever, continuing the recovered log, and prints each number once it is durable.
+/// Periodically compacts the log to its last records.
 #[test]
 fn child_writer() {
     let Some(directory) = child() else { return };
@@ -43,7 +43,7 @@ fn nothing_durable_is_lost_to_sigkill() {
     let mut durable = None;
     for life in 0..25 {
         let mut writer = Process::again("wal_kill::child_writer", directory.path().to_str().unwrap(), None);
-        // Killed after some number of lines, at whatever it is doing just then.
+        // Kill the child after a random number of lines.
         let lines = Seed(5).decide(&[life]).below(120);
         let mut said = BufReader::new(writer.0.stdout.take().unwrap()).lines().map_while(Result::ok);
         let mut hear = |line: String| {
@@ -53,16 +53,16 @@ fn nothing_durable_is_lost_to_sigkill() {
         };
         said.by_ref().take(5 + lines as usize).for_each(&mut hear);
         writer.kill();
-        // What it said before it died counts, but for a last line cut short, which is whole or not a number's end.
+        // Read the remaining output. A truncated last line cannot overstate the durable position.
         said.for_each(&mut hear);
 
         let (log, found) = Log::open::<Record>(directory.path()).unwrap();
         drop(log);
         let first = found.first().map_or(0, |(i, _)| *i);
         let expected: Vec<Record> = (first..first + found.len() as u64).map(record).collect();
-        assert_eq!(found, expected, "life {life}");
+        assert_eq!(found, expected, "incarnation {life}");
         let last = found.last().map(|(i, _)| *i);
-        assert!(last >= durable, "life {life}: {durable:?} was durable, {last:?} is the last");
+        assert!(last >= durable, "incarnation {life}: {durable:?} was durable, {last:?} is the last");
     }
     assert!(durable > Some(500), "the writer wrote next to nothing: {durable:?}");
 }

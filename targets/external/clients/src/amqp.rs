@@ -1,8 +1,10 @@
-//! AMQP 0-9-1, which RabbitMQ speaks: messages in durable queues, each confirmed.
+//! The AMQP 0-9-1 client for RabbitMQ, with durable queues and publisher confirms.
 //!
-//! A statement is words: `publish QUEUE`, which is done when the server has confirmed it; `get QUEUE`, which acknowledges what it
-//! got; `take QUEUE`, which lets the server forget a message as it is sent. A further word is the type of the queue, such as
-//! `quorum`.
+//! - `publish QUEUE` completes when the server confirms the message.
+//! - `get QUEUE` fetches a message and acknowledges it.
+//! - `take QUEUE` fetches a message with automatic acknowledgement.
+//!
+//! An optional third argument is the queue type, such as `quorum`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,9 +28,9 @@ use crate::template::{render, render_words, verbatim};
 /// A connection with one channel.
 pub(crate) struct Amqp {
     channel: Channel,
-    /// What becomes of messages that were published.
+    /// The server's responses to published messages.
     confirmed: mpsc::UnboundedReceiver<Confirmed>,
-    /// The queues that are known to be there.
+    /// The queues already declared on this connection.
     declared: BTreeSet<String>,
     connection: Connection,
 }
@@ -39,19 +41,19 @@ impl std::fmt::Debug for Amqp {
     }
 }
 
-/// What a server says of a message.
+/// The server's response to a published message.
 #[derive(Debug)]
 enum Confirmed {
     Yes,
-    /// It could not take care of it; whether a part of the servers has it is open.
+    /// A negative acknowledgement. Some replicas may still have the message.
     No,
-    /// There was no queue to put it into.
+    /// The message was unroutable.
     Returned,
     /// The server closed the channel, with this code and text.
     Closed(String),
 }
 
-/// Passes on what the server says.
+/// Forwards channel callbacks to the session.
 struct Listener(mpsc::UnboundedSender<Confirmed>);
 
 #[async_trait]
@@ -82,7 +84,7 @@ impl ChannelCallback for Listener {
     }
 }
 
-/// Who logs in, as `login` says; `guest` unless it says anything.
+/// Parses the user and password in `login`. Both default to `guest`.
 pub(crate) fn account(login: &str) -> Result<(&str, &str), String> {
     match login.split_whitespace().collect::<Vec<_>>()[..] {
         [] => Ok(("guest", "guest")),
@@ -184,7 +186,7 @@ impl Amqp {
     }
 }
 
-/// The words of a command for `op`.
+/// Renders and validates the command for `op`.
 pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
     let words = render_words(template, op, &verbatim)?;
     if !(2..=3).contains(&words.len()) || !["publish", "get", "take"].contains(&words[0].as_str()) {
@@ -206,7 +208,7 @@ mod tests {
 
     const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
 
-    /// A server, and the one that knows its nodes by their names: it would start one that stays.
+    /// Starts RabbitMQ and its own `epmd`. Otherwise RabbitMQ would start an `epmd` that outlives the test.
     fn server(folder: &Path) -> (Server, Server) {
         let names = Server::start(|port| {
             let mut command = Command::new("epmd");
@@ -221,7 +223,7 @@ mod tests {
             // Erlang's schedulers spin while they wait, which takes minutes on a loaded machine.
             command.env("ERL_FLAGS", "+S 1:1 +SDcpu 1:1 +SDio 1 +sbwt none +sbwtdcpu none +sbwtdio none");
             command.env("ERL_EPMD_PORT", names.address.port().to_string());
-            // Or it takes 25672, as any other on this machine does.
+            // The default port, 25672, would conflict with other instances on this host.
             command.env("RABBITMQ_DIST_PORT", free_address().port().to_string());
             command.env("RABBITMQ_NODENAME", format!("test{port}@localhost")).env("RABBITMQ_CONFIG_FILE", &config);
             for directory in ["HOME", "RABBITMQ_MNESIA_BASE", "RABBITMQ_LOG_BASE"] {

@@ -6,11 +6,11 @@ use duress_target_api::client::{Disposition, Outcome};
 use duress_target_api::{NodeId, Reply};
 use tokio::time::{Instant, sleep_until};
 
-/// An operation that doesn't succeed takes at least this long: a client that is refused at once would ask
-/// thousands of times a second.
+/// The minimum duration of an unsuccessful operation. Without it, a client that is refused immediately would send
+/// thousands of requests per second.
 const BREATH: Duration = Duration::from_millis(20);
 
-/// What `asked` has answered, after a breath if it did not succeed.
+/// Awaits the result of an operation that was assigned to `assigned_node`, and backs off if it did not succeed.
 pub async fn unhurried(answer: impl Future<Output = Answer>, asked: NodeId) -> Outcome<Reply> {
     let began = Instant::now();
     let answer = answer.await;
@@ -20,7 +20,7 @@ pub async fn unhurried(answer: impl Future<Output = Answer>, asked: NodeId) -> O
     answer.outcome(asked)
 }
 
-/// How an operation ended, and which node answered.
+/// The outcome of an operation, and the node that replied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
     pub(crate) reply: Reply,
@@ -38,17 +38,17 @@ impl Answer {
         Answer::of(Reply::ok(value))
     }
 
-    /// It certainly did not happen, for this reason.
+    /// The operation definitely did not take effect.
     pub fn failed(why: impl Into<smol_str::SmolStr>) -> Answer {
         Answer::of(Reply::refused(Disposition::Fail, why))
     }
 
-    /// Nobody knows whether it happened, for this reason.
+    /// The outcome is indeterminate.
     pub fn unknown(why: impl Into<smol_str::SmolStr>) -> Answer {
         Answer::of(Reply::refused(Disposition::Unknown, why))
     }
 
-    /// Said by another node, or in a term.
+    /// Sets the replying node and its term.
     pub fn by(mut self, node: Option<NodeId>, term: Option<u64>) -> Answer {
         (self.reply.node, self.reply.term) = (node, term);
         self

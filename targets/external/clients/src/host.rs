@@ -22,7 +22,7 @@ pub fn run(clients: Clients, control: UnixStream) -> Result<(), ClientHostError>
     run_client_host_of(move || Askers::new(clients), control)
 }
 
-/// What asks the nodes.
+/// Dispatches operations to the configured client.
 #[derive(Debug)]
 struct Askers {
     nodes: Vec<(Host, Ipv4Addr)>,
@@ -52,9 +52,9 @@ enum How {
 
 impl Askers {
     fn new(clients: Clients) -> Askers {
-        let Clients { nodes, asking, timeout, connect, workload } = clients;
+        let Clients { nodes, protocol, timeout, connect, workload } = clients;
         let all = Nodes(nodes.clone());
-        let how = match asking {
+        let how = match protocol {
             Asking::Programs(commands) => {
                 let names = nodes.iter().map(|(name, _)| name.clone()).collect();
                 How::Programs(json_lines::Programs::new(commands, names, timeout))
@@ -114,6 +114,6 @@ impl Asks for Askers {
         unhurried(answer, first).await
     }
 
-    /// Programs are told addresses when they are started, so none of these nodes ever moves.
+    /// External programs receive their addresses at startup, so their nodes never move.
     fn moved(&self, _node: NodeId, _address: SocketAddr) {}
 }

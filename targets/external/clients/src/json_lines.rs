@@ -1,8 +1,7 @@
-//! Programs of the user's that are asked by JSON lines; `docs/clients.md` has the protocol.
+//! Runs a user's client program over JSON Lines. `docs/clients.md` describes the protocol.
 //!
-//! One process speaks with one node and carries out one operation at a time. It is kept for the next
-//! operation, unless it didn't answer as it should: then it is killed, so that no answer can be taken for
-//! another's.
+//! Each process talks to one node and executes one operation at a time. A process is reused unless it times out or
+//! violates the protocol. It is then killed, so that a late reply cannot be attributed to another operation.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
@@ -21,15 +20,15 @@ use crate::answer::Answer;
 use crate::plan;
 use crate::values::boolean;
 
-/// What a program's first answer may take in addition: it has to start.
+/// Extra time for a new process's first reply.
 const START: Duration = Duration::from_secs(3);
-/// And what it may take if the program has not even read the question by then. Were it killed, the next one would
-/// be no faster.
+/// The extended startup allowance while the process has not read its first request. Killing it would not help, because
+/// a replacement would start no faster.
 const SLOW_START: Duration = Duration::from_secs(30);
-/// No answer may be longer, in bytes.
+/// Maximum reply size, in bytes.
 const LONGEST: u64 = 16 << 20;
 
-/// What is asked, as one line.
+/// A request line.
 #[derive(Serialize)]
 struct Question<'a> {
     #[serde(flatten)]
@@ -37,7 +36,7 @@ struct Question<'a> {
     process: u64,
 }
 
-/// What is answered, as one line.
+/// A reply line.
 #[derive(Deserialize)]
 struct Line {
     #[serde(rename = "type")]
@@ -52,7 +51,7 @@ struct Line {
     term: Option<u64>,
 }
 
-/// A field that is there, though it be null.
+/// Distinguishes an explicit null from a missing field.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
@@ -65,7 +64,7 @@ pub(crate) struct Programs {
     timeout: Duration,
 }
 
-/// Those that speak with one node.
+/// The client processes for one node.
 #[derive(Debug)]
 struct Node {
     command: Vec<String>,
@@ -81,7 +80,7 @@ struct Talk {
 }
 
 impl Programs {
-    /// For each node a command and what is added to its environment; none is started yet.
+    /// Takes a command and extra environment variables for each node. Processes start on demand.
     pub(crate) fn new(programs: Vec<plan::Command>, names: Vec<Host>, timeout: Duration) -> Programs {
         let node = |(command, environment)| Node { command, environment, idle: Mutex::default() };
         Programs { nodes: programs.into_iter().map(node).collect(), names, timeout }
@@ -98,7 +97,7 @@ impl Programs {
                 return Answer::failed(format_smolstr!("client-not-started: {e}"));
             }
         };
-        // An operation is numbers, texts and lists of them, which JSON has.
+        // Operations contain only numbers, strings and lists, so this should not fail.
         let Ok(mut line) = serde_json::to_vec(&Question { op, process: who.client }) else {
             return Answer::failed("not-json");
         };
@@ -151,7 +150,7 @@ impl Programs {
             None => None,
         };
         let answer = match (outcome, value) {
-            // A value that was forgotten must not be taken for none.
+            // An omitted value must not be mistaken for nil.
             (Outcome::Ok, None) if !op.only_changes() && op.name() != "remove" => {
                 return Err(format!("`value` is missing: what did {op} return?"));
             }
@@ -171,7 +170,7 @@ fn result(op: &Op, value: Value) -> Value {
     match (&op.f, value) {
         (Function::Write | Function::Put, _) => Value::Nil,
         (Function::Txn, steps @ Value::Vector(_)) => steps,
-        // Whether a set or a conditional change was changed.
+        // A boolean reports whether a set operation or a conditional update changed anything.
         (_, changed @ Value::Bool(_)) if op.f != Function::Txn => changed,
         _ if op.only_changes() || op.name() == "remove" => Value::Nil,
         (_, value) if op.name() == "contains" => boolean(&value).map_or(value, Value::Bool),
@@ -179,7 +178,7 @@ fn result(op: &Op, value: Value) -> Value {
     }
 }
 
-/// Gives a new program its time to start: `least`, and up to `most` while something is unread in the pipe to it.
+/// Waits for a new process to start: at least `min_wait`, and up to `max_wait` while its stdin has unread data.
 async fn started(input: Option<OwnedFd>, least: Duration, most: Duration) {
     let deadline = Instant::now() + most;
     sleep(least).await;
@@ -197,7 +196,7 @@ impl Node {
     fn start(&self) -> std::io::Result<Talk> {
         let [program, args @ ..] = &self.command[..] else { return Err(std::io::ErrorKind::InvalidInput.into()) };
         let mut command = Command::new(program);
-        // Python keeps what it prints to a pipe for itself for a while, unless told not to.
+        // Python buffers output to a pipe by default.
         command.args(args).env("PYTHONUNBUFFERED", "1").envs(self.environment.iter().map(|(name, text)| (name, text)));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         match (child.stdin.take(), child.stdout.take()) {
@@ -222,7 +221,7 @@ mod tests {
 
     use super::*;
 
-    /// A client in shell, asked for a read and a write.
+    /// Runs a shell script as the client and sends it `times` reads.
     fn asked(script: &str, times: usize) -> Vec<(Disposition, Option<SmolStr>, Value)> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
@@ -247,7 +246,7 @@ mod tests {
             (answer(r#"{"type": "ok", "value": null, "node": "n1", "term": 2}"#), Ok, None, Value::Nil),
             (answer(r#"{"type": "fail", "error": "no-quorum"}"#), Fail, Some("no-quorum"), Value::Nil),
             (answer(r#"{"type": "info"}"#), Unknown, Some("unknown"), Value::Nil),
-            // A read without its value, a line without its outcome, a node that isn't there, no JSON.
+            // A missing value, a missing outcome, an unknown node, and invalid JSON.
             (answer(r#"{"type": "ok"}"#), Unknown, Some("client-nonsense"), Value::Nil),
             (answer(r#"{"value": 3}"#), Unknown, Some("client-nonsense"), Value::Nil),
             (answer(r#"{"type": "ok", "value": 3, "node": "n9"}"#), Unknown, Some("client-nonsense"), Value::Nil),
@@ -266,7 +265,7 @@ mod tests {
                 Programs::new(vec![(vec!["/no/such/program".into()], Vec::new())], vec!["n1".into()], Duration::MAX);
             programs.ask(Asker { client: 7, sequence: 1 }, &Op::new(Function::Read, Value::Nil), 0).await
         });
-        assert_eq!(reply.disposition, Disposition::Fail, "what was never sent did not happen");
+        assert_eq!(reply.disposition, Disposition::Fail, "an unsent request is a definite failure");
     }
 
     #[test]

@@ -1,8 +1,11 @@
-//! NATS with JetStream (<https://docs.nats.io/reference/reference-protocols/nats-protocol>, and `nats_api_reference` beside it).
+//! The client for NATS with JetStream (<https://docs.nats.io/reference/reference-protocols/nats-protocol>, and
+//! `nats_api_reference` in the same section).
 //!
-//! A statement is words. `put {key} {value}`, `get {key}` and `cas {key} {from} {to}` use a bucket of the key-value store;
-//! `direct {key}` has any replica answer, which may be behind. `publish STREAM {value}` appends to a stream, and `messages
-//! STREAM` gives all that it has. Buckets and streams are made when there is none, on three servers if there are as many.
+//! - `put {key} {value}`, `get {key}` and `cas {key} {from} {to}` use a key-value bucket.
+//! - `direct {key}` reads from any replica, which may be stale.
+//! - `publish STREAM {value}` appends to a stream, and `messages STREAM` reads the whole stream.
+//!
+//! Buckets and streams are created on demand, with three replicas if the cluster is large enough.
 
 use std::hash::{BuildHasher, Hasher};
 use std::io;
@@ -22,23 +25,23 @@ use crate::sessions::Session;
 use crate::template::{Argument, render, verbatim};
 use crate::values::decode;
 
-/// The errors by which JetStream says that it did nothing. Any other leaves that open.
+/// JetStream error codes that prove that a request had no effect. Other errors are indeterminate.
 const NO_MESSAGE: u64 = 10_037;
 const NO_STREAM: u64 = 10_059;
 const OTHER_SEQUENCE: u64 = 10_071;
-/// It can't keep more than one copy, for it is alone.
+/// A standalone server cannot replicate a stream.
 const ALONE: u64 = 10_074;
-/// Statuses: there is nothing; nobody listens.
+/// Message status codes.
 const NOTHING: u64 = 404;
 const NOBODY: u64 = 503;
 
-/// The stream of the bucket of all keys.
+/// The stream that backs the key-value bucket.
 const BUCKET: &str = "KV_keys";
 
 /// A connection.
 pub(crate) struct Nats {
     stream: Stream,
-    /// What answers to this connection begin with.
+    /// The prefix of this connection's reply subjects.
     inbox: String,
     asked: u64,
 }
@@ -72,7 +75,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Who logs in, as `login` says; nobody unless it says anything.
+/// Builds the `CONNECT` options. An empty `login` connects anonymously.
 pub(crate) fn account(login: &str) -> Result<Json, String> {
     let hello = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
     let Json::Object(mut hello) = hello else { return Ok(Json::Null) };
@@ -97,7 +100,7 @@ fn text_value(bytes: &[u8]) -> Value {
 }
 
 impl Nats {
-    /// Asks something; the answer is the next message.
+    /// Publishes a request with a fresh reply subject.
     async fn send(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<()> {
         self.asked += 1;
         let reply = format!("{}.{}", self.inbox, self.asked);
@@ -122,7 +125,7 @@ impl Nats {
         }
     }
 
-    /// The next message for the last question, or on `subject`.
+    /// Receives the next reply to the last request, or the next message on `subject`.
     async fn hear(&mut self, subject: &str) -> io::Result<Message> {
         let mine = format!("{}.{}", self.inbox, self.asked);
         loop {
@@ -140,11 +143,11 @@ impl Nats {
                     self.stream.read_exact(&mut content).await?;
                     content.truncate(length);
                     if to != mine && to != subject {
-                        // Late.
+                        // A late reply to an earlier request.
                         continue;
                     }
                     let content_of = content.split_off(head.min(length));
-                    // `NATS/1.0 503`, and perhaps what that means.
+                    // The first header line is like `NATS/1.0 503`, with an optional description.
                     let head = String::from_utf8_lossy(&content);
                     let status = head.lines().next().and_then(|first| first.split(' ').nth(1)?.parse().ok());
                     return Ok(Message { status: status.unwrap_or(0), content: content_of });
@@ -155,7 +158,7 @@ impl Nats {
         }
     }
 
-    /// Asks JetStream, which answers in JSON, or says by a status that nobody is there to.
+    /// Sends a JetStream request. The reply is JSON, or a status if there are no responders.
     async fn ask(&mut self, subject: &str, headers: &str, content: &[u8]) -> io::Result<Said<Json>> {
         self.send(subject, headers, content).await?;
         let Message { status, content } = self.hear("").await?;
@@ -176,7 +179,7 @@ impl Nats {
         self.ask(&format!("$JS.API.{what}"), "", content.to_string().as_bytes()).await
     }
 
-    /// Makes a stream, if there is none.
+    /// Creates a stream unless it exists.
     async fn make(&mut self, stream: &str) -> io::Result<Said<Json>> {
         let mut config = json!({
             "name": stream, "subjects": [stream], "storage": "file", "num_replicas": 3, "allow_direct": true,
@@ -193,7 +196,7 @@ impl Nats {
         self.api(&format!("STREAM.CREATE.{stream}"), &config).await
     }
 
-    /// Stores a message. Where nobody listens there may be no stream yet.
+    /// Stores a message. If there are no responders, creates the stream and tries again.
     async fn store(&mut self, stream: &str, subject: &str, headers: &str, content: &str) -> io::Result<Said<Json>> {
         let stored = self.ask(subject, headers, content.as_bytes()).await?;
         if stored != Err(Error::Status(NOBODY)) {
@@ -206,7 +209,7 @@ impl Nats {
         }
     }
 
-    /// A key's value, and the number of the message that it is from; zero if there is none.
+    /// A key's value and the sequence number of its message, or nil and zero for an unset key.
     async fn get(&mut self, key: &str) -> io::Result<Said<(Value, u64)>> {
         let last = json!({ "last_by_subj": format!("$KV.keys.{key}") });
         Ok(match self.api(&format!("STREAM.MSG.GET.{BUCKET}"), &last).await? {
@@ -221,7 +224,8 @@ impl Nats {
         })
     }
 
-    /// All messages of a stream. Those that it says it has must come, for what is missing would be taken for lost.
+    /// Reads all messages of a stream. A partial read is an error, because missing messages would look like lost
+    /// writes.
     async fn messages(&mut self, stream: &str) -> io::Result<Said<Value>> {
         let config = json!({"stream_name": stream, "config": {"ack_policy": "none", "deliver_policy": "all"}});
         let consumer = match self.api(&format!("CONSUMER.CREATE.{stream}"), &config).await? {
@@ -270,7 +274,7 @@ impl Nats {
             },
             ["publish", stream, value] => self.store(stream, stream, "", value).await?.map(|_| Value::Nil),
             ["messages", stream] => self.messages(stream).await?,
-            // Only who leads all of them knows.
+            // Only the JetStream meta leader can answer this.
             ["streams"] => self.api("STREAM.NAMES", &json!({})).await?.map(|_| Value::Nil),
             _ => return Err(io::Error::other("no statement")),
         })
@@ -314,7 +318,7 @@ fn subject_token(argument: &Argument, _: Context<'_>) -> Result<String, String> 
     Ok(argument.text.bytes().map(escaped).collect())
 }
 
-/// The words of a command for `op`.
+/// Renders and validates the command for `op`.
 pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
     let word = |(index, word): (usize, &String)| render(word, op, if index == 1 { &subject_token } else { &verbatim });
     let words: Vec<String> = words(template)?.iter().enumerate().map(word).collect::<Result<_, _>>()?;
@@ -358,11 +362,11 @@ mod tests {
         ];
         block_on(async {
             let mut one = server.open::<Nats>("").await.unwrap();
-            // It has ears before it has opened its store.
+            // The server accepts connections before JetStream is ready.
             while one.api("STREAM.NAMES", &json!({})).await.unwrap().is_err() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            // Whatever the server refuses without doing anything.
+            // Provoke the definite errors.
             assert_eq!(one.ask("nowhere", "", b"1").await.unwrap(), Err(Error::Status(NOBODY)));
             assert!(matches!(one.api("STREAM.INFO.nothing", &json!({})).await, Ok(Err(Error::Api(NO_STREAM, _)))));
             one.make(BUCKET).await.unwrap().unwrap();

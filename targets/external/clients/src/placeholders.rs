@@ -1,13 +1,13 @@
-//! Placeholders in texts: `{name}` is replaced, and what is no placeholder stands as it is.
+//! Expands placeholders such as `{name}` in a template.
 //!
-//! A placeholder begins with a small letter right after its brace, so JSON needs no escapes. `{{name}}`
-//! is the text `{name}`.
+//! A placeholder has a lowercase letter directly after its opening brace, so JSON needs no escaping. `{{name}}`
+//! produces the literal text `{name}`.
 
 use std::net::Ipv4Addr;
 
 use duress_core::history::Host;
 
-/// Replaces every placeholder by what `hole` makes of it.
+/// Replaces every placeholder with the result of `resolve`.
 pub(crate) fn fill(text: &str, hole: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
     fill_in_context(text, &mut |name, _| hole(name))
 }
@@ -21,7 +21,7 @@ pub(crate) struct Context<'a> {
     pub(crate) after: &'a str,
 }
 
-/// Like [`fill`], but `hole` also receives the text around each placeholder.
+/// Like [`fill`], but `resolve` also receives the text around each placeholder.
 pub(crate) fn fill_in_context(
     text: &str,
     hole: &mut dyn FnMut(&str, Context<'_>) -> Result<String, String>,
@@ -55,7 +55,7 @@ pub(crate) fn fill_in_context(
     Ok(filled)
 }
 
-/// Where the brace closes that a text begins with.
+/// The offset of the brace that matches the one at the start of `text`.
 fn closing(text: &str) -> Option<usize> {
     let mut depth = 0usize;
     for (at, byte) in text.bytes().enumerate() {
@@ -83,22 +83,22 @@ pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
     if words.is_empty() { Err("it is empty".into()) } else { Ok(words) }
 }
 
-/// What placeholders about nodes mean for one of them.
+/// The values of the placeholders for one node.
 #[derive(Clone, Copy, Debug)]
 pub struct Around<'a> {
     /// The names and addresses of all nodes.
     pub nodes: &'a [(Host, Ipv4Addr)],
     /// The index of the node that the text is about.
     pub node: usize,
-    /// Where the scenario is.
+    /// The scenario's directory.
     pub here: &'a str,
     /// The value of `{port}`.
     pub port: Option<u16>,
-    /// Where the node's data and its files are; nowhere for a client.
+    /// The values of `{data}` and `{files}`. `None` for a client.
     pub own: Option<(&'a str, &'a str)>,
 }
 
-/// The placeholders that are no node's or group's name.
+/// The built-in placeholders, as opposed to names of nodes and groups.
 pub const NAMES: &[&str] = &["name", "index", "address", "port", "nodes", "others", "here", "data", "files"];
 
 /// The placeholders, for messages.
@@ -107,12 +107,12 @@ const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}
 impl Around<'_> {
     /// A text with its placeholders filled in.
     pub fn fill(&self, text: &str) -> Result<String, String> {
-        fill(text, &mut |hole| self.hole(hole))
+        fill(text, &mut |placeholder| self.resolve(placeholder))
     }
 
-    fn hole(&self, hole: &str) -> Result<String, String> {
+    fn resolve(&self, placeholder: &str) -> Result<String, String> {
         let (name, address) = &self.nodes[self.node];
-        Ok(match (hole, self.own) {
+        Ok(match (placeholder, self.own) {
             ("name", _) => name.to_string(),
             ("index", _) => name[group(name).len()..].into(),
             ("address", _) => address.to_string(),
@@ -133,14 +133,14 @@ impl Around<'_> {
         })
     }
 
-    /// `{nodes}`, `{others}`, or the name of a group: addresses with commas between them; `{nodes:TEXT}`: that text
-    /// for each; `{nodes/ /TEXT}`: with something else between them.
-    fn several(&self, hole: &str) -> Option<Result<String, String>> {
-        let (who, rest) = hole.split_at(hole.find([':', '/']).unwrap_or(hole.len()));
-        let own = group(&self.nodes[self.node].0);
+    /// Expands `{nodes}`, `{others}` or a group name to comma-separated addresses. `{nodes:TEXT}` expands `TEXT` for
+    /// each node, and `{nodes/SEPARATOR/TEXT}` also sets the separator.
+    fn several(&self, placeholder: &str) -> Option<Result<String, String>> {
+        let (who, rest) = placeholder.split_at(placeholder.find([':', '/']).unwrap_or(placeholder.len()));
+        let own_group = group(&self.nodes[self.node].0);
         let of = match who {
             "nodes" => SERVING,
-            "others" => own,
+            "others" => own_group,
             name => name,
         };
         let (between, text) = match rest.chars().next() {
@@ -160,10 +160,10 @@ impl Around<'_> {
     }
 }
 
-/// What the names of those nodes begin with that clients ask.
+/// The name prefix of the nodes that serve clients.
 pub const SERVING: &str = "n";
 
-/// What a node's name begins with: the group that it is in.
+/// A node's group: its name without the trailing digits.
 pub fn group(name: &str) -> &str {
     name.trim_end_matches(|c: char| c.is_ascii_digit())
 }

@@ -102,10 +102,10 @@ pub(crate) enum Asking {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Clients {
     pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
-    pub(crate) asking: Asking,
+    pub(crate) protocol: Asking,
     /// The timeout of one operation.
     pub timeout: Duration,
-    /// The port of each node that a probe connects to, if that is all that it does.
+    /// The port of each node, if probes only open a TCP connection.
     pub(crate) connect: Option<Vec<u16>>,
     /// The name of the workload, or empty if it is not known.
     pub workload: String,
@@ -123,7 +123,7 @@ impl Clients {
             let has = |name: &str| config.templates.get(name).is_some();
             declared(&|name| has(name) || (name == "txn" && has("read") && (has("write") || has("append"))))
         };
-        match &self.asking {
+        match &self.protocol {
             #[cfg(feature = "http")]
             Asking::Http(config) => declared(&|name| config.templates.get(name).is_some()),
             #[cfg(feature = "zookeeper")]
@@ -155,7 +155,7 @@ pub fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> Filled<Clients> {
 pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> Filled<Clients> {
     let client = options.group("client").ok_or_else(missing)?;
     let planner = Planner { options, client, nodes, ports, kind: kind(client)? };
-    let asking = match planner.kind {
+    let protocol = match planner.kind {
         "command" => Asking::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<Filled<_>>()?),
         #[cfg(feature = "http")]
         "http" => Asking::Http(planner.http()?),
@@ -182,7 +182,13 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
         kind => return Err(compiled_out(kind)),
     };
     let connect = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
-    Ok(Clients { nodes: nodes.to_vec(), asking, timeout: client.duration("timeout"), connect, workload: String::new() })
+    Ok(Clients {
+        nodes: nodes.to_vec(),
+        protocol,
+        timeout: client.duration("timeout"),
+        connect,
+        workload: String::new(),
+    })
 }
 
 fn missing() -> Problem {

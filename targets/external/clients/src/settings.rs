@@ -4,7 +4,7 @@ use duress_core::plugin::{Opts, Problem};
 
 use crate::placeholders::Around;
 
-/// Fills in one option's text; a mistake is where that is.
+/// The result of reading an option. An error carries the option's path.
 pub type Filled<T> = Result<T, Problem>;
 
 /// Attributes an error to the option at `path`, relative to `target`.

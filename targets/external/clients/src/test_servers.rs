@@ -44,14 +44,14 @@ pub(crate) const TEXTS: &[&str] = &[
     r##"{"#edn":"1"}"##,
 ];
 
-/// A server that is killed when the test ends, with all that it has started.
+/// A server whose process group is killed on drop.
 pub(crate) struct Server {
     child: Option<Child>,
     pub(crate) address: SocketAddr,
 }
 
 impl Server {
-    /// Starts what `command` makes of a free port, and waits until it takes connections.
+    /// Starts a server on a free port, and waits until it accepts connections.
     pub(crate) fn start(command: impl FnOnce(u16) -> Command) -> Server {
         let address = free_address();
         Server::start_at(address, command(address.port()))
@@ -61,7 +61,7 @@ impl Server {
     pub(crate) fn start_at(address: SocketAddr, mut command: Command) -> Server {
         let log = tempfile::NamedTempFile::new().unwrap();
         let output = || log.as_file().try_clone().unwrap();
-        let child = command.process_group(0).stdout(output()).stderr(output()).spawn().expect("it starts");
+        let child = command.process_group(0).stdout(output()).stderr(output()).spawn().expect("the server starts");
         let mut server = Server { child: Some(child), address };
         let until = Instant::now() + Duration::from_secs(120);
         while TcpStream::connect(address).is_err() {
@@ -115,10 +115,12 @@ impl Drop for Server {
     }
 }
 
-/// Runs something that needs a runtime, within a bound.
+/// Runs a future on a new runtime, with a timeout.
 pub(crate) fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(120), work).await.expect("it ends") })
+    runtime.block_on(async {
+        tokio::time::timeout(Duration::from_secs(120), work).await.expect("the test finishes in time")
+    })
 }
 
 /// Polls until `attempt` succeeds. After 30 seconds it fails with the last error.

@@ -1,7 +1,9 @@
-//! The protocol of ZooKeeper (<https://github.com/apache/zookeeper/blob/master/zookeeper-jute/src/main/resources/zookeeper.jute>).
+//! The ZooKeeper client
+//! (<https://github.com/apache/zookeeper/blob/master/zookeeper-jute/src/main/resources/zookeeper.jute>).
 //!
-//! A statement is words: `get /{key}`, or `sync get /{key}` to have the server catch up first; `set /{key} {value}`, which makes
-//! the node if there is none; `cas /{key} {from} {to}`, by the node's version.
+//! - `get /{key}` reads a znode. `sync get /{key}` makes the server catch up first.
+//! - `set /{key} {value}` writes a znode, creating it if necessary.
+//! - `cas /{key} {from} {to}` writes conditionally on the znode's version.
 
 use std::io;
 use std::time::Duration;
@@ -20,7 +22,7 @@ use crate::sessions::Session;
 use crate::template::{Argument, render, verbatim};
 use crate::values::decode;
 
-/// The errors by which the server says that it did nothing. Any other leaves that open.
+/// Error codes that prove that a request had no effect. Other errors are indeterminate.
 const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
@@ -30,11 +32,11 @@ const GET: i32 = 4;
 const SET: i32 = 5;
 const SYNC: i32 = 9;
 
-/// Whatever version a node has.
+/// Matches any version of a znode.
 const ANY: i32 = -1;
-/// Where in what the server says of a node its version is, in bytes.
+/// The byte offset of the version in a `Stat` record.
 const VERSION: usize = 32;
-/// How long a session should live without a word, in milliseconds. The server may say less.
+/// The requested session timeout, in milliseconds. The server may grant less.
 const LIFE: i32 = 40_000;
 /// The characters that are percent-encoded in a key, in addition to those outside ASCII.
 const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
@@ -42,22 +44,22 @@ const RESERVED: &AsciiSet = &CONTROLS.add(b'/').add(b'%').add(b'.');
 /// A connection, which is a session of its own.
 pub(crate) struct Zookeeper {
     stream: Stream,
-    /// The number of the last request.
+    /// The ID (`xid`) of the last request.
     last: i32,
     /// The idle time after which the session is too close to its expiry to be used.
     max_idle: Duration,
     used: Instant,
 }
 
-/// An answer's content, or the error that it is.
+/// A reply's payload, or its error code.
 type Said = Result<Vec<u8>, i32>;
 
-fn text(into: &mut Vec<u8>, text: &[u8]) {
-    into.extend_from_slice(&(text.len() as i32).to_be_bytes());
-    into.extend_from_slice(text);
+fn write_buffer(into: &mut Vec<u8>, bytes: &[u8]) {
+    into.extend_from_slice(&(bytes.len() as i32).to_be_bytes());
+    into.extend_from_slice(bytes);
 }
 
-/// The bytes at the front, which have their length before them, and the rest.
+/// Splits a length-prefixed buffer from the front of `bytes`.
 fn buffer(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
     let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(0);
@@ -77,7 +79,7 @@ impl Zookeeper {
 
     async fn send(&mut self, content: &[u8]) -> io::Result<()> {
         let mut frame = Vec::new();
-        text(&mut frame, content);
+        write_buffer(&mut frame, content);
         net::send(&mut self.stream, &frame).await
     }
 
@@ -99,7 +101,7 @@ impl Zookeeper {
     /// A node's data, not decoded, and its version.
     async fn get(&mut self, path: &str) -> io::Result<Result<(String, i32), i32>> {
         let mut request = Vec::new();
-        text(&mut request, path.as_bytes());
+        write_buffer(&mut request, path.as_bytes());
         request.push(0);
         Ok(match self.ask(GET, &request).await? {
             Err(error) => Err(error),
@@ -114,21 +116,21 @@ impl Zookeeper {
 
     async fn set(&mut self, path: &str, value: &str, version: i32) -> io::Result<Said> {
         let mut request = Vec::new();
-        text(&mut request, path.as_bytes());
-        text(&mut request, value.as_bytes());
+        write_buffer(&mut request, path.as_bytes());
+        write_buffer(&mut request, value.as_bytes());
         request.extend_from_slice(&version.to_be_bytes());
         self.ask(SET, &request).await
     }
 
-    /// Makes a node that everybody may use.
+    /// Creates a znode with an open ACL.
     async fn create(&mut self, path: &str, value: &str) -> io::Result<Said> {
         let mut request = Vec::new();
-        text(&mut request, path.as_bytes());
-        text(&mut request, value.as_bytes());
+        write_buffer(&mut request, path.as_bytes());
+        write_buffer(&mut request, value.as_bytes());
         request.extend_from_slice(&1_i32.to_be_bytes());
         request.extend_from_slice(&31_i32.to_be_bytes());
-        text(&mut request, b"world");
-        text(&mut request, b"anyone");
+        write_buffer(&mut request, b"world");
+        write_buffer(&mut request, b"anyone");
         request.extend_from_slice(&0_i32.to_be_bytes());
         self.ask(CREATE, &request).await
     }
@@ -137,7 +139,7 @@ impl Zookeeper {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         if let ["sync", _, path] = words[..] {
             let mut request = Vec::new();
-            text(&mut request, path.as_bytes());
+            write_buffer(&mut request, path.as_bytes());
             if let Err(error) = self.ask(SYNC, &request).await? {
                 return Ok(Err(error));
             }
@@ -175,7 +177,7 @@ impl Session for Zookeeper {
     async fn open(endpoint: &Endpoint<'_>) -> io::Result<Zookeeper> {
         let stream = endpoint.connect().await?;
         let mut client = Zookeeper { stream, last: 0, max_idle: Duration::ZERO, used: Instant::now() };
-        // Version 0, nothing seen so far, and a new session with an empty password of 16 bytes.
+        // Protocol version 0, last seen zxid 0, and a new session with an empty password of 16 bytes.
         let hello = [&[0; 12][..], &LIFE.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16], &[0]].concat();
         client.send(&hello).await?;
         let answer = client.frame().await?;
@@ -223,7 +225,7 @@ fn path_segment(argument: &Argument, _: Context<'_>) -> Result<String, String> {
     Ok(utf8_percent_encode(&argument.text, RESERVED).to_string())
 }
 
-/// The words of a command for `op`.
+/// Renders and validates the command for `op`.
 pub(crate) fn command(template: &str, op: &Op) -> Result<Vec<String>, String> {
     let word = |word: &String| render(word, op, if word.starts_with('/') { &path_segment } else { &verbatim });
     let words: Vec<String> = words(template)?.iter().map(word).collect::<Result<_, _>>()?;
@@ -251,7 +253,7 @@ mod tests {
 
     const JAR: &str = "/usr/share/java/zookeeper.jar";
 
-    /// A server on its own, whose sessions die of a second's silence.
+    /// Starts a standalone server whose sessions expire after one second.
     fn server(folder: &Path) -> Server {
         Server::start(|port| {
             let config = folder.join("zoo.cfg");
@@ -274,21 +276,21 @@ mod tests {
         let statements =
             [("read", "sync get /{key}"), ("write", "set /{key} {value}"), ("cas", "cas /{key} {from} {to}")];
         block_on(async {
-            // It takes connections a moment before it has ears for them.
+            // The server accepts connections shortly before it serves them.
             let mut one = loop {
                 let open = server.open::<Zookeeper>("");
                 if let Ok(Ok(one)) = tokio::time::timeout(Duration::from_secs(1), open).await {
                     break one;
                 }
             };
-            // Whatever the server refuses without doing anything.
+            // Provoke the definite errors.
             assert_eq!(one.set("/x", "1", ANY).await.unwrap(), Err(NO_NODE));
             one.create("/x", "1").await.unwrap().unwrap();
             assert_eq!(one.create("/x", "1").await.unwrap(), Err(NODE_EXISTS));
             assert_eq!(one.set("/x", "1", 7).await.unwrap(), Err(BAD_VERSION));
             let client = Client::<Zookeeper>::new(&server, "", "register", &statements);
             client.check_register().await;
-            // Its session is over by now, and another one begins.
+            // Let the session expire. The client must open a new one.
             tokio::time::sleep(Duration::from_millis(2_500)).await;
             client.check("write y 6", "ok").await;
         });

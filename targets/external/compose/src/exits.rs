@@ -45,7 +45,7 @@ pub(crate) fn next_start(directory: &Path) -> Result<(Stage, u32), String> {
     start.map_err(|e| format!("can't update {}: {e}", directory.join(STATE_FILE).display()))
 }
 
-/// An exit that no fault asked for.
+/// An exit that no fault caused.
 #[derive(Clone, Copy)]
 pub(crate) struct Exit {
     pub(crate) success: bool,

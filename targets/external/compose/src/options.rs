@@ -3,7 +3,7 @@
 use duress_core::plugin::{Opt, Shrink};
 use duress_process::options::{ASSUMES, CLIENTS, ENDS, HERE, PROMISES, QUORUM, ROLES, SETTLE};
 
-/// The same where a Compose file says how nodes are started.
+/// All options of the `compose` target, including those shared with `exec`.
 pub(crate) static COMPOSED: &[Opt] = &[
     Opt::file("file", "The Compose file."),
     Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),

@@ -36,7 +36,7 @@ pub(crate) fn run(config: ClientConfig, control: UnixStream) -> Result<(), Clien
     run_client_host_of(start, control)
 }
 
-/// Requests in progress, by client name and `msg_id`. A reply may come from another node than the one that was asked.
+/// Requests in flight, by client name and `msg_id`. Any node may send the reply.
 type Pending = Arc<Mutex<HashMap<(String, u64), oneshot::Sender<Json>>>>;
 
 type Connection = Lines<BufReader<TcpStream>>;

@@ -8,10 +8,10 @@ use std::path::Path;
 use crate::plan::Node;
 use crate::sidecars::ExitFile;
 
-/// Makes its user another one than root: in a user namespace, so that it takes no rights.
+/// A wrapper that runs a command as a non-root user. It uses a user namespace, so it needs no privileges.
 const NOT_ROOT: [&str; 5] = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "--"];
 
-/// What to execute, with its arguments. `folder` is the node's, where its logs are.
+/// The program and arguments that start a node. `folder` is the node's directory, which holds its logs.
 pub(crate) fn command(node: &Node, folder: &Path, exits: &ExitFile) -> Vec<String> {
     let wrapped = |command: &[String]| -> Vec<String> {
         let wrapper = NOT_ROOT.iter().filter(|_| !node.root).map(ToString::to_string);
@@ -25,7 +25,7 @@ pub(crate) fn command(node: &Node, folder: &Path, exits: &ExitFile) -> Vec<Strin
     let mut script = String::new();
     if !node.prepare.is_empty() {
         let prepared = at("prepared");
-        // What was there before the story begins is on disk: a power loss may take only what came later.
+        // Sync the prepared files, so that a simulated power loss can only lose later writes.
         let steps: String = node.prepare.iter().map(|step| format!("{} </dev/null && ", line(step))).collect();
         script += &format!("[ -e {prepared} ] || {{ {steps}find . -exec sync {{}} + && : >{prepared}; }} || exit 1\n");
     }
@@ -46,7 +46,7 @@ pub(crate) fn command(node: &Node, folder: &Path, exits: &ExitFile) -> Vec<Strin
     ["sh".into(), "-c".into(), script].into()
 }
 
-/// A word as a shell takes it for itself.
+/// Quotes an argument for the shell.
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -1,8 +1,7 @@
-//! The attendant of a node: waits until it is ready, runs its setup commands, polls its role and watches its
-//! sidecars.
+//! The node monitor: waits until a node is ready, runs its setup commands, polls its role and watches its sidecars.
 //!
-//! The attendant is a separate process on the node's host, so network faults do not hide the node from it. It exits
-//! when its control channel closes.
+//! The monitor is a separate process on the node's host, so network faults do not affect its probes. It exits when its
+//! control channel closes.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -26,29 +25,29 @@ use crate::plan::{Look, Role, Step};
 use crate::probe::{Environment, Follower, Looker, Seen, run as run_command};
 use crate::sidecars::ExitFile;
 
-/// How often it is looked whether a node is ready.
+/// The interval between readiness probes.
 const EAGER: Duration = Duration::from_millis(20);
-/// How often it is looked what role it has.
+/// The interval between polls of the node's role and sidecars.
 const GLANCE: Duration = Duration::from_millis(150);
 /// One in this many polls that find the role unchanged is reported, to keep the history small.
 const POLLS_PER_CONFIRMATION: u64 = 2;
-/// After so long it is told what is waited for.
+/// The delay before logging why a node is not ready.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long after a command has failed it is tried again.
+/// The delay before retrying a failed setup command.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// What is to be attended to.
+/// The configuration of one node's monitor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Attendant {
     pub(crate) name: Host,
     pub(crate) address: Ipv4Addr,
     /// The node's log.
     pub(crate) log: PathBuf,
-    /// Where in it this life begins.
+    /// The log offset at which this incarnation starts.
     pub(crate) from: u64,
     pub(crate) ready: Option<Look>,
     pub(crate) setup: Vec<Step>,
-    /// Is there if the node has been set up.
+    /// A marker file that exists once the node has been set up.
     pub(crate) set_up: PathBuf,
     pub(crate) role: Option<Role>,
     /// The node's variables, which its readiness, setup and role commands get too.
@@ -57,14 +56,14 @@ pub struct Attendant {
     pub(crate) sidecars: Option<ExitFile>,
 }
 
-/// Attends until the controller is gone.
+/// Monitors the node until the controller closes the control channel.
 pub(crate) fn run(attendant: Attendant, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         control.set_nonblocking(true)?;
         let (mut orders, says) = tokio::net::UnixStream::from_std(control)?.into_split();
         let says = Mutex::new(says);
-        // Nothing is ever ordered; the end of the channel is the end of the controller.
+        // The controller sends no commands, so the channel is read only to detect EOF.
         let gone = async {
             let mut ignored = [0; 1024];
             while !matches!(orders.read(&mut ignored).await, Ok(0) | Err(_)) {}
@@ -77,13 +76,13 @@ pub(crate) fn run(attendant: Attendant, control: UnixStream) -> io::Result<()> {
     })
 }
 
-/// What is said to the controller.
+/// The write half of the control channel.
 pub(crate) type Says = tokio::net::unix::OwnedWriteHalf;
 
-/// Says something to the controller.
+/// Sends a JSON message to the controller.
 ///
 /// # Errors
-/// If it is gone.
+/// Fails if the control channel is closed.
 pub async fn say(says: &mut Says, said: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_string(said).map_err(io::Error::other)?;
     control::write(says, &text).await.map_err(io::Error::other)
@@ -95,12 +94,12 @@ async fn send(says: &Mutex<Says>, message: &impl Serialize) -> io::Result<()> {
 }
 
 impl Attendant {
-    /// Of a node that is about to be started.
+    /// Creates the monitor for a node that is about to start.
     pub fn of(place: &Place<'_>, ready: Option<Look>, setup: Vec<Step>, role: Option<Role>) -> Attendant {
         let folder = place.data.parent().unwrap_or(place.data);
         let log = folder.join("log");
         let (name, address) = place.hosts.nodes[place.node].clone();
-        // What an earlier life has said is no news.
+        // Skip the output of earlier incarnations.
         let from = std::fs::metadata(&log).map_or(0, |log| log.len());
         let set_up = folder.join("set-up");
         Attendant { name, address, log, from, ready, setup, set_up, role, environment: Vec::new(), sidecars: None }
@@ -167,7 +166,7 @@ impl Attendant {
         }
     }
 
-    /// Notes in the node's log what it is waited for, and where it can be reached instead.
+    /// Writes the probed address, and the addresses that the node actually listens on, to the node's log.
     fn tell_what_is_missing(&self, look: &Look) -> io::Result<()> {
         let (Look::Tcp(port) | Look::Http { port, .. }) = look else { return Ok(()) };
         let found: Vec<String> = listening().iter().map(ToString::to_string).collect();
@@ -236,7 +235,7 @@ pub fn listening() -> Vec<SocketAddr> {
     sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.local_address).collect()
 }
 
-/// A JSON value without the quotation marks of a text.
+/// Formats a JSON value, without quotes if it is a string.
 fn plain(value: &serde_json::Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), String::from)
 }

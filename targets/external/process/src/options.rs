@@ -88,7 +88,7 @@ const READIES: Opt =
     Opt::group("ready", READY, "How one sees that a node is ready; `port` takes connections then unless it is given.");
 const STOPS: Opt = Opt::group("stop", STOP, "How a node is asked to end, which the fault `shutdown` does.");
 
-/// Nodes that are started otherwise than those that clients ask.
+/// The options of an auxiliary group, whose nodes do not serve clients.
 const GROUP: &[Opt] = &[
     Opt::integer("nodes", 1..=32, 1, "How many there are."),
     COMMAND,
@@ -187,7 +187,7 @@ mod tests {
             let given = [("port", Value::Integer(8008)), ("client", client.clone()), ("ready", group("ready", ready))];
             let planned =
                 duress_clients::clients(&Opts::with(OPTIONS, &given), &[("n1".into(), Ipv4Addr::LOCALHOST)]).unwrap();
-            serde_json::to_value(planned).unwrap()["asking"]["Postgres"]["node_ports"][0].clone()
+            serde_json::to_value(planned).unwrap()["protocol"]["Postgres"]["node_ports"][0].clone()
         };
         assert_eq!(port(&[]), 8008);
         assert_eq!(port(&[("http", Value::Text("/health".into()))]), 5432);

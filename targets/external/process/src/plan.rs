@@ -1,4 +1,4 @@
-//! From options to what is done: every text filled in, every mistake found with its place.
+//! Validates the options and expands their placeholders into a plan for each node. Errors carry the option's path.
 
 use std::fs::File;
 use std::io::Read;
@@ -15,25 +15,25 @@ use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// Where something looks: at a node of this address.
+/// A method of probing a node's readiness or role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Look {
-    /// Whether a port takes connections.
+    /// Connects to a TCP port.
     Tcp(u16),
-    /// What a path answers.
+    /// Sends an HTTP GET request.
     Http {
         /// The node's HTTP port.
         port: u16,
         /// The path to request.
         path: String,
     },
-    /// Which line of the log is like this.
+    /// Matches a regular expression against the lines of the node's log.
     Log(String),
-    /// What a program says.
+    /// Runs a command and reads its output.
     Command(Vec<String>),
 }
 
-/// A command of the set-up.
+/// A setup command.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Step {
     pub(crate) run: Vec<String>,
@@ -41,7 +41,7 @@ pub struct Step {
     pub(crate) within: Duration,
 }
 
-/// How a role is seen.
+/// The configuration for detecting a node's role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Role {
     pub(crate) look: Look,
@@ -52,20 +52,20 @@ pub struct Role {
     pub(crate) shard: Option<String>,
 }
 
-/// What is known of one node before it is started.
+/// The launch plan of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) command: Vec<String>,
-    /// What is run before its first start.
+    /// Commands to run before the first start.
     pub(crate) prepare: Vec<Vec<String>>,
-    /// Other programs that live and die with it, by their names.
+    /// The name and command of each sidecar. Sidecars start and stop with the node.
     pub(crate) beside: Vec<(String, Vec<String>)>,
-    /// Whether they are root in their own eyes.
+    /// Whether the node's processes see themselves as root.
     pub(crate) root: bool,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, String)>,
     pub(crate) ready: Option<Look>,
-    /// The signal by which it is asked to end, and how long it may take.
+    /// The shutdown signal and its grace period.
     pub(crate) stop: (i32, Duration),
     pub(crate) setup: Vec<Step>,
     pub(crate) role: Option<Role>,
@@ -75,7 +75,7 @@ fn pattern(text: &str, path: &str) -> Filled<String> {
     at(path, Regex::new(text).map(|_| text.to_owned()).map_err(|e| format!("no regular expression: {e}")))
 }
 
-/// How one looks, of the ways that are given: there must be one at most.
+/// Parses the probe in `options`. At most one method may be given.
 fn look(around: &Around<'_>, options: &Opts, path: &str) -> Filled<Option<Look>> {
     let mut found = Vec::new();
     if options.has("tcp") {
@@ -139,8 +139,8 @@ fn shard(around: &Around<'_>, options: &Opts) -> Filled<Option<String>> {
     Ok(shards.iter().find(|(name, _)| name == own).map(|(_, shard)| shard.to_string()))
 }
 
-/// The commands of a list that are this node's; where it isn't said, they are the `usual` node's, or `each`'s.
-/// `each` says whether that means this node, too.
+/// The commands in `list` that run on this node. `default_on` applies to steps without `on`. `in_each` is whether `on:
+/// each` includes this node.
 fn steps<'a>(
     around: &Around<'_>,
     options: &'a Opts,
@@ -185,13 +185,13 @@ fn beside(around: &Around<'_>, options: &Opts) -> Filled<Vec<(String, Vec<String
     Ok(programs)
 }
 
-/// What is known of one node before it is started. Its data and its files are at `own`.
+/// Plans one node. `directories` holds the values of `{data}` and `{files}`.
 pub(crate) fn node(nodes: &[(Host, Ipv4Addr)], node: usize, options: &Opts, own: (&str, &str)) -> Filled<Node> {
     let here = options.text("here");
     let around = |options| Around { nodes, node, here, port: port(options), own: Some(own) };
     let named = group(&nodes[node].0);
     let (serves, mut known) = match options.groups("groups").iter().find(|(group, _)| group == named) {
-        Some((group, options)) => (false, program(&around(options), options).map_err(|what| within(group, what))?),
+        Some((group, options)) => (false, program(&around(options), options).map_err(|what| in_group(group, what))?),
         None => (true, program(&around(options), options)?),
     };
     let around = around(options);
@@ -204,14 +204,14 @@ pub(crate) fn node(nodes: &[(Host, Ipv4Addr)], node: usize, options: &Opts, own:
     Ok(known)
 }
 
-/// What is wrong with the options of a group, as something wrong with the target's.
-fn within(group: &str, problem: Problem) -> Problem {
+/// Prefixes the option paths in an error with the group's path.
+fn in_group(group: &str, problem: Problem) -> Problem {
     let options = problem.options.iter().map(|option| format!("groups.{group}.{option}").into()).collect();
     let message = problem.message.replace("target.", &format!("target.groups.{group}."));
     Problem { options, message, ..problem }
 }
 
-/// What a node runs; neither its set-up nor its role.
+/// Plans a node's processes, leaving `setup` and `role` empty.
 fn program(around: &Around<'_>, options: &Opts) -> Filled<Node> {
     let command = words(around, options, "command", "command")?;
     if command.is_empty() {
@@ -246,7 +246,7 @@ fn program(around: &Around<'_>, options: &Opts) -> Filled<Node> {
     })
 }
 
-/// How it is asked to end.
+/// The shutdown signal and its grace period.
 fn stop(options: &Opts) -> (i32, Duration) {
     let Some(stop) = options.group("stop") else { return (Signal::SIGTERM as i32, Duration::from_secs(10)) };
     let signal = match stop.choice("signal") {
@@ -258,7 +258,7 @@ fn stop(options: &Opts) -> (i32, Duration) {
     (signal as i32, stop.duration("within"))
 }
 
-/// The nodes that clients don't ask, by group.
+/// The auxiliary groups, whose nodes do not serve clients.
 pub(crate) fn groups(options: &Opts) -> Filled<Vec<Group>> {
     let each = options.groups("groups").iter().map(|(name, group)| {
         let fits = (2..=12).contains(&name.len()) && name.chars().all(|c| c.is_ascii_lowercase());
@@ -272,18 +272,18 @@ pub(crate) fn groups(options: &Opts) -> Filled<Vec<Group>> {
     each.collect()
 }
 
-/// No template is longer, in bytes.
+/// The maximum number of bytes read from a template.
 const LONGEST: u64 = 1 << 20;
 
-/// A file by the name of its template, with what the template says of this node. Nothing is in it where there is no
-/// scenario.
+/// Returns a template's file name and its content, expanded for this node. The content is empty if the options do not
+/// belong to a scenario yet.
 fn from_template(around: &Around<'_>, template: &str) -> Result<(String, String), String> {
     let path = around.fill(template)?;
     if !Path::new(around.here).is_absolute() {
         return Ok((path.rsplit('/').next().unwrap_or_default().to_string(), String::new()));
     }
     let wrong = |e: std::io::Error| format!("can't read {path}: {e}");
-    // A pipe or a terminal would wait for somebody.
+    // Reading a pipe or a terminal could block.
     if !Path::new(&path).metadata().map_err(wrong)?.is_file() {
         return Err(format!("{path} is no file"));
     }
@@ -298,7 +298,7 @@ fn is_file_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && name.chars().all(fits)
 }
 
-/// Names and addresses for looking at options before there are hosts.
+/// Node names with dummy addresses, for validating options before hosts exist.
 pub fn anywhere(groups: &[Group]) -> Vec<(Host, Ipv4Addr)> {
     groups.iter().flat_map(Group::names).map(|name| (name, Ipv4Addr::LOCALHOST)).collect()
 }

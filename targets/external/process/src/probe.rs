@@ -1,4 +1,4 @@
-//! How one looks at a program from outside: a port, a path, a line of its log, what another program says.
+//! Probes a program from outside, by TCP connection, HTTP request, log pattern or command.
 
 use std::io::{Read, Seek, SeekFrom};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,28 +17,28 @@ use tokio::time::timeout;
 
 use crate::plan::Look;
 
-/// How long one look may take.
+/// The timeout of one probe.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// No more than this is read of a log at a time, in bytes.
+/// Maximum number of bytes read from a log at a time.
 const BYTES: u64 = 1 << 20;
 
 /// Variables that are added to the environment of a command.
 pub(crate) type Environment = Vec<(String, String)>;
 
-/// What a look shows.
+/// The result of a probe.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Seen {
-    /// Nothing, or not what was looked for.
+    /// The probe failed or found no match.
     Nothing,
-    /// It is there.
+    /// The port accepted a connection.
     There,
-    /// It says this.
+    /// The HTTP response body or the command's output.
     Says(String),
-    /// A line says this role, and maybe this term.
+    /// The role and term captured from a matching log line.
     Line { role: Option<String>, term: Option<String> },
 }
 
-/// Looks at one node in one way, again and again.
+/// Probes one node repeatedly with one method.
 pub(crate) struct Looker {
     way: Way,
 }
@@ -51,7 +51,7 @@ enum Way {
 }
 
 impl Looker {
-    /// `log` is the node's, from where this life begins.
+    /// `log` follows the node's log from the start of this incarnation.
     pub(crate) fn new(
         look: &Look,
         address: Ipv4Addr,
@@ -106,10 +106,10 @@ impl Looker {
     }
 }
 
-/// Runs a program to its end and returns what it has printed.
+/// Runs a command to completion and returns its stdout.
 ///
 /// # Errors
-/// Why it did not succeed: it can't be started, it failed, or took too long; then it is killed.
+/// Fails if the command cannot start, exits unsuccessfully or times out. A timeout kills the command.
 pub(crate) async fn run(command: &[String], environment: &Environment, within: Duration) -> Result<String, String> {
     let [program, args @ ..] = command else { return Err("there is no program".into()) };
     let mut command = Command::new(program);
@@ -126,12 +126,12 @@ pub(crate) async fn run(command: &[String], environment: &Environment, within: D
     }
 }
 
-/// The lines that are added to a file.
+/// Follows the lines appended to a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
     path: PathBuf,
     at: u64,
-    /// A line that has not ended yet.
+    /// The incomplete last line.
     begun: Vec<u8>,
 }
 
@@ -140,21 +140,21 @@ impl Follower {
         Follower { path, at: from, begun: Vec::new() }
     }
 
-    /// The lines that have ended since the last time.
+    /// The lines completed since the previous call.
     pub(crate) fn news(&mut self) -> Vec<String> {
         let read = || {
             let mut file = std::fs::File::open(&self.path)?;
             file.seek(SeekFrom::Start(self.at))?;
-            let mut news = Vec::new();
-            file.take(BYTES).read_to_end(&mut news)?;
-            Ok::<_, std::io::Error>(news)
+            let mut appended = Vec::new();
+            file.take(BYTES).read_to_end(&mut appended)?;
+            Ok::<_, std::io::Error>(appended)
         };
-        // A log that isn't there yet has no lines.
-        let news = read().unwrap_or_default();
-        self.at += news.len() as u64;
-        self.begun.extend_from_slice(&news);
+        // The log may not exist yet.
+        let appended = read().unwrap_or_default();
+        self.at += appended.len() as u64;
+        self.begun.extend_from_slice(&appended);
         let Some(end) = self.begun.iter().rposition(|byte| *byte == b'\n') else {
-            // No line is as long as that.
+            // Discard an overlong line to bound memory.
             if self.begun.len() as u64 > BYTES {
                 self.begun.clear();
             }

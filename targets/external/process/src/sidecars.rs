@@ -1,7 +1,7 @@
-//! Notices when a node's sidecars exit.
+//! Detects the exits of a node's sidecars.
 //!
-//! Sidecars are children of the shell that starts the node, so the attendant cannot wait for them. That shell appends
-//! each exit status to a file, and the attendant follows the file.
+//! Sidecars are children of the shell that starts the node, so the node monitor cannot wait for them. The shell appends
+//! each exit status to a file, which the monitor follows.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ExitFile {
     pub(crate) path: PathBuf,
-    /// Tells this start of the node from earlier ones, whose sidecars may have reported while being killed.
+    /// Distinguishes this start of the node from earlier ones, whose sidecars may have reported while being killed.
     pub(crate) incarnation: String,
 }
 

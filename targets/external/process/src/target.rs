@@ -1,4 +1,4 @@
-//! Programs as a target: its facts, and how its nodes and their clients are started.
+//! The `exec` target: its facts, and how its nodes and clients are started.
 
 use std::fs;
 use std::io;
@@ -16,7 +16,7 @@ use crate::plan;
 use crate::sidecars::ExitFile;
 use crate::templates::STARTS;
 
-/// Any program.
+/// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
 
 impl Target for Exec {
@@ -53,7 +53,7 @@ impl Target for Exec {
     }
 }
 
-/// What follows from what is said of a target as a whole.
+/// Validates the client and quorum options, and derives the target's facts.
 pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<Facts, Problem> {
     let count = servers(&groups);
     let clients = duress_clients::clients(options, &plan::anywhere(&groups))?;
@@ -117,7 +117,7 @@ impl AsPrograms for Exec {
         for (name, text) in &node.files {
             write_once(Path::new(&*files), name, text).map_err(|e| format!("can't write the file {name}: {e}"))?;
         }
-        // What programs leave lying about belongs to the run.
+        // Keep the programs' temporary files inside the run directory.
         let temporary = folder.join("tmp");
         fs::create_dir_all(&temporary).map_err(|e| format!("can't make {}: {e}", temporary.display()))?;
         let exits = ExitFile::new(folder);
@@ -175,7 +175,7 @@ impl AsPrograms for Exec {
     }
 }
 
-/// A program may write to its files, and finds that again when it is started again.
+/// Writes a file unless it exists, so that a program's own changes survive a restart.
 fn write_once(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let path = folder.join(name);

@@ -1,4 +1,4 @@
-//! Scenarios to begin from: examples of this tree, with the programs that they need.
+//! The scenario templates for `duress init`, embedded from `examples` with the programs that they need.
 
 use duress_adapter::Start;
 
@@ -9,7 +9,7 @@ macro_rules! example {
     };
 }
 
-/// Each is run in CI.
+/// The templates. CI runs each of them.
 pub(crate) static STARTS: &[Start] = &[
     Start {
         kind: "exec",

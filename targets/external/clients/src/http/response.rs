@@ -14,7 +14,7 @@ use crate::values::{Shape, boolean};
 const BODY: &str = "body";
 const NO_CONTENT: u16 = 204;
 
-/// How the scenario says that a response is read.
+/// The scenario's rules for interpreting a response.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Rules {
     /// The location of the result: a JSON pointer, or `body`.
@@ -22,7 +22,7 @@ pub(super) struct Rules {
     pub(super) base64: bool,
     /// The statuses that mean that there is no value.
     pub(super) absent: Vec<u16>,
-    /// Whether a pointer that leads nowhere means that too.
+    /// Whether an unresolved JSON pointer also means that there is no value.
     pub(super) missing: bool,
     /// The statuses that mean that the operation had no effect.
     pub(super) fails: Vec<u16>,

@@ -31,7 +31,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const HOOK_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The watch over one start of a node.
+/// Waits for one incarnation of a node to become ready.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Watch {
     pub(crate) node: String,
@@ -41,7 +41,7 @@ pub(crate) struct Watch {
     pub(crate) log: PathBuf,
     pub(crate) post_start: Vec<Hook>,
     pub(crate) readiness: Readiness,
-    /// The configuration of the ordinary attendant, which takes over once the service is ready.
+    /// The configuration of the node monitor, which takes over once the service is ready.
     pub(crate) attendant: serde_json::Value,
 }
 

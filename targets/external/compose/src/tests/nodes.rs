@@ -48,7 +48,7 @@ fn clients_use_the_port_of_each_service() {
     options.set("client", Value::Group(Opts::with(client, &[("redis", redis)]))).unwrap();
     let nodes = [("n1".into(), Ipv4Addr::LOCALHOST), ("n2".into(), Ipv4Addr::LOCALHOST)];
     let host = Compose.clients(&options, &duress_adapter::Hosts { nodes: &nodes, clients: &[] }).unwrap();
-    assert_eq!(host["clients"]["asking"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
+    assert_eq!(host["clients"]["protocol"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
 }
 
 #[test]
