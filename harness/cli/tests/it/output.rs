@@ -229,3 +229,17 @@ fn usage_errors_are_255_and_say_what_to_do() {
         assert!(said.contains(word), "{args:?} does not mention {word}: {said}");
     }
 }
+
+#[test]
+fn an_oversized_template_is_refused() {
+    let workspace = crate::support::Workspace::new();
+    workspace.write("big.conf", &"x".repeat((1 << 20) + 1));
+    workspace.write(
+        "big.yaml",
+        "target: {kind: exec, command: [sleep, '1'], port: 6379, templates: ['{here}/big.conf'], \
+         client: {redis: {read: 'GET {key}', write: 'SET {key} {value}'}}}",
+    );
+    let output = workspace.command("schedule big.yaml").output().unwrap();
+    assert_eq!(output.status.code(), Some(255), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("big.conf is larger than 1 MiB"), "{output:?}");
+}

@@ -284,8 +284,12 @@ fn from_template(around: &Around<'_>, template: &str) -> Result<(String, String)
     }
     let wrong = |e: std::io::Error| format!("can't read {path}: {e}");
     // Reading a pipe or a terminal could block.
-    if !Path::new(&path).metadata().map_err(wrong)?.is_file() {
+    let metadata = Path::new(&path).metadata().map_err(wrong)?;
+    if !metadata.is_file() {
         return Err(format!("{path} is no file"));
+    }
+    if metadata.len() > LONGEST {
+        return Err(format!("the template {path} is larger than {} MiB", LONGEST >> 20));
     }
     let mut text = String::new();
     File::open(&path).map_err(wrong)?.take(LONGEST).read_to_string(&mut text).map_err(wrong)?;

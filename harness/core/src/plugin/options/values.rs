@@ -385,9 +385,12 @@ fn read(path: &Path) -> io::Result<String> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is no file"));
     }
-    let mut text = String::new();
-    File::open(path)?.take(LONGEST).read_to_string(&mut text)?;
-    Ok(text + "\n")
+    let mut bytes = Vec::new();
+    File::open(path)?.take(LONGEST + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > LONGEST {
+        return Err(io::Error::other("the file is larger than 1 MiB"));
+    }
+    Ok(io::read_to_string(&bytes[..])? + "\n")
 }
 
 #[cfg(test)]
@@ -460,5 +463,16 @@ mod tests {
     #[should_panic(expected = "`colour` is asked for and not declared")]
     fn what_is_not_declared_is_a_mistake() {
         Opts::usual(OPTIONS).flag("colour");
+    }
+
+    #[test]
+    fn an_oversized_file_is_refused() {
+        let path = std::env::temp_dir().join(format!("duress-option-{}", std::process::id()));
+        let lengths = [1 << 20, (1 << 20) + 1].map(|size| {
+            std::fs::write(&path, vec![b'x'; size]).unwrap();
+            super::read(&path).ok().map(|text| text.trim_end().len())
+        });
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(lengths, [Some(1 << 20), None]);
     }
 }
