@@ -1,8 +1,7 @@
-//! What hosts sent each other in a run of real processes, from its capture: the frames that `--pcap` wrote down when
-//! they were sent, with what became of them.
+//! Draws the messages of a real run from its packet capture. With `--pcap`, the fabric records each frame as it is
+//! sent, and whether it was dropped.
 //!
-//! The format is pcapng (draft-ietf-opsawg-pcapng), as our fabric writes it. A file that is cut short or was edited
-//! gives what is understood of it.
+//! The format is pcapng (draft-ietf-opsawg-pcapng). A truncated or edited file is read as far as it parses.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,7 +18,8 @@ use pcap_file::pcapng::{Block, PcapNgReader};
 /// The size of the read buffer. A larger block ends the reading; the fabric truncates frames to far less.
 const BUFFER_BYTES: usize = 1 << 18;
 
-/// Draws what happened in this time; `started` is when the run began, in ns since 1970.
+/// Adds the frames between `from` and `to` to the diagram. `started` is the run's start, in nanoseconds since the Unix
+/// epoch.
 pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mut Diagram) -> std::io::Result<()> {
     let Ok(mut reader) = PcapNgReader::with_capacity(File::open(file)?, BUFFER_BYTES) else { return Ok(()) };
     let mut hosts: Vec<Host> = Vec::new();
@@ -53,7 +53,7 @@ pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mu
     Ok(())
 }
 
-/// The name of an interface, which is its host's.
+/// The host that an interface is named after.
 fn name(block: &InterfaceDescriptionBlock<'_>) -> Option<Host> {
     block.options.iter().find_map(|option| match option {
         InterfaceDescriptionOption::IfName(name) => Some(Host::new(name)),
@@ -64,12 +64,12 @@ fn name(block: &InterfaceDescriptionBlock<'_>) -> Option<Host> {
 /// A frame as its host sent it.
 struct Frame {
     port: u32,
-    /// In ns since 1970.
+    /// Nanoseconds since the Unix epoch.
     at: u64,
     lost: bool,
     from: [u8; 4],
     to: [u8; 4],
-    /// What it carries; empty if that says nothing.
+    /// A summary of the payload. Empty if the frame has no payload.
     text: String,
 }
 
@@ -77,7 +77,7 @@ impl Frame {
     fn of(block: &EnhancedPacketBlock<'_>) -> Option<Frame> {
         let EnhancedPacketBlock { data, options, .. } = block;
         let at = u64::try_from(block.timestamp.as_nanos()).ok()?;
-        // Inbound at the fabric is what the host sent; the rest is forged.
+        // Only frames inbound at the fabric were sent by a host; the others are forged.
         if !options.iter().any(|option| matches!(option, EnhancedPacketOption::Flags(flags) if flags & 3 == 1)) {
             return None;
         }
@@ -93,7 +93,7 @@ impl Frame {
         let port = |at: usize| Some(u16::from_be_bytes(inner.get(at..at + 2)?.try_into().ok()?));
         let (kind, skipped) = match packet.get(9)? {
             6 => ("TCP", usize::from(inner.get(12)? >> 4) * 4),
-            // Those by which the harness looks whether links are whole say nothing of the target.
+            // Skip the harness's own link probes.
             17 if port(2)? != PROBE_PORT => ("UDP", 8),
             _ => return None,
         };
@@ -107,7 +107,7 @@ impl Frame {
     }
 }
 
-/// The first words of what is text, as HTTP is.
+/// The start of the payload's first line, if the protocol is textual, like HTTP.
 fn words(payload: &[u8]) -> Option<String> {
     let line = payload.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
     let text = std::str::from_utf8(line.get(..line.len().min(40))?).ok()?;
@@ -118,7 +118,7 @@ fn words(payload: &[u8]) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// A block with its lengths.
+    /// Encodes a pcapng block with its leading and trailing length fields.
     fn block(kind: u32, inside: &[u8]) -> Vec<u8> {
         let length = (inside.len() as u32 + 12).to_le_bytes();
         [&kind.to_le_bytes()[..], &length, inside, &length].concat()
@@ -164,7 +164,7 @@ mod tests {
             block(0x0a0d_0d0a, &[[0x4d, 0x3c, 0x2b, 0x1a, 1, 0, 0, 0], [0xff; 8]].concat()),
             interface("n1"),
             interface("n2"),
-            // Who is who is known once both have sent something.
+            // An address maps to a host only after that host has sent a frame.
             frame(1, 1_001, false, 2, 1, b""),
             frame(0, 1_002, false, 1, 2, b"GET /kv/x HTTP/1.1\r\n"),
             answer.clone(),

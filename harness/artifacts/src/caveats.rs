@@ -11,11 +11,13 @@ use duress_health::stats;
 use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
 
-/// An outage is told from this length on.
+/// Shorter outages are not reported.
 const LONG: Duration = Duration::from_secs(1);
 
-/// What has to be known beside the verdict. Why a run in which nothing went wrong proves little, and what proves more, if
-/// that is so by the rules of the target's configuration; or what a target that relies on time never promised.
+/// A note to show with the verdict, if one applies.
+///
+/// For an invalid run, the note names an assumption that the run may have broken. For a valid run, it explains why one
+/// run is weak evidence for this configuration and suggests stronger checks, or it reports an outage.
 pub fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Option<String> {
     let facts = scenario.target.facts();
     if judged.results.verdict == Verdict::Invalid && facts.synchronous {
@@ -47,7 +49,7 @@ pub fn caveat(judged: &Judged, directory: &RunDir, scenario: &Scenario) -> Optio
     proves_little.or_else(|| price_of_waiting(judged, facts))
 }
 
-/// The target, and what was chosen about it, as the model checker is asked for them.
+/// The `model` arguments that select this target and its non-default options.
 fn asked_of_model(scenario: &Scenario) -> String {
     let chosen = scenario.target.options().iter().filter_map(|(option, value)| match (value, option.usual) {
         (Value::Name(name), Usual::Name(usual)) if *name != usual => {
@@ -58,7 +60,8 @@ fn asked_of_model(scenario: &Scenario) -> String {
     std::iter::once(scenario.target.kind().to_owned()).chain(chosen).collect()
 }
 
-/// Who waits for everybody is no worse than its word when nobody is served meanwhile: what it assumes, and what wasn't so.
+/// Describes an outage during a fault, for a target without a quorum. Such a target waits for all nodes, so the outage
+/// violates no guarantee.
 fn price_of_waiting(judged: &Judged, facts: &Facts) -> Option<String> {
     if facts.quorum.is_some() || facts.assumes.is_empty() {
         return None;
@@ -77,7 +80,8 @@ fn price_of_waiting(judged: &Judged, facts: &Facts) -> Option<String> {
     ))
 }
 
-/// What faults beyond the target's assumptions do to it, if nodes or disks lie to it.
+/// States the target's relevant assumption if the scenario or `extra_kinds` includes Byzantine faults or disk faults
+/// that damage synced data.
 pub fn price_of_lies(scenario: &Scenario, also: &[Kind]) -> Option<String> {
     let mut kinds = also.to_vec();
     match &scenario.faults {

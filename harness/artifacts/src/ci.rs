@@ -8,8 +8,7 @@ use duress_scenario::Scenario;
 
 use crate::counterexample::story;
 
-/// A judged run for other programs. `asked` is the file that the scenario was read from, `again` the command
-/// that asks for the same.
+/// Describes a checked run for CI reports. `source` is the scenario's file, and `rerun_command` repeats the run.
 pub fn told(judged: &Judged, directory: &RunDir, scenario: &Scenario, asked: Option<&Path>, again: &str) -> Told {
     let stored = directory.scenario();
     let file = asked.unwrap_or(&stored);
@@ -30,9 +29,9 @@ pub fn told(judged: &Judged, directory: &RunDir, scenario: &Scenario, asked: Opt
     }
 }
 
-/// A path as the present directory sees it, if it is in there.
+/// `path` relative to the GitHub workspace or the current directory, if it lies inside one of them.
 pub fn from_here(path: &Path) -> String {
-    // Code hosts want it as the repository has it, wherever in it a step runs.
+    // Code hosts expect paths relative to the repository root, regardless of the step's working directory.
     let within = std::env::var_os("GITHUB_WORKSPACE").filter(|folder| !folder.is_empty());
     if let (Some(folder), Ok(whole)) = (within, std::path::absolute(path))
         && let Ok(inside) = whole.strip_prefix(folder)
@@ -43,7 +42,7 @@ pub fn from_here(path: &Path) -> String {
     path.strip_prefix(&here).unwrap_or(path).display().to_string()
 }
 
-/// The line of a scenario that says what is under test.
+/// The line number of a scenario's `target:` key, or 1 if there is none.
 pub fn line_of(file: &Path) -> usize {
     let text = files::read(file).unwrap_or_default();
     let lines = String::from_utf8_lossy(&text);

@@ -4,34 +4,34 @@ use duress_checker_api::{Report, Run, Verdict};
 use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_engine::Judged;
 
-/// The smallest story of a run in which a promise was broken.
+/// The steps of a run's counterexample. Empty unless the run is invalid.
 pub fn story(judged: &Judged) -> Vec<String> {
-    // To have the run again means to pair all its events again.
+    // Rebuilding the run pairs all its events again, so avoid it where possible.
     let run = if judged.results.verdict == Verdict::Invalid { judged.run() } else { None };
     run.map(|run| story_of(&run, &judged.results.reports)).unwrap_or_default()
 }
 
-/// What shows that something is wrong: the first report that names operations.
+/// The first invalid report that names operations, or else the first invalid report.
 fn shown(reports: &[Report]) -> Option<&Report> {
     let invalid = || reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     invalid().find(|report| !report.core.is_empty()).or_else(|| invalid().next())
 }
 
-/// From when to when it went wrong: that of the operations that show it, or all.
+/// The interval around the operations that show the violation, or the whole run if there are none.
 pub(crate) fn window(run: &Run<'_>, reports: &[Report]) -> (Time, Time) {
     let core = shown(reports).map_or(&[][..], |report| &report.core);
     let operations: Vec<_> = core.iter().filter_map(|at| run.operations.get(*at)).collect();
     let from = operations.iter().map(|operation| operation.began()).min();
     let to = operations.iter().map(|operation| operation.ended().unwrap_or(run.end)).max();
-    // What led to it began a little earlier.
+    // Start slightly earlier to include the cause.
     from.zip(to)
         .map_or((Time(0), run.end), |(from, to)| (Time(from.0.saturating_sub(300_000_000)), Time(to.0 + 50_000_000)))
 }
 
-/// So many points are told of what a judge says in words only.
+/// Maximum number of lines taken from the explanation of a report that names no operations.
 const TOLD: usize = 12;
 
-/// The smallest story: the operations that show what is wrong, the faults in force then, and who led.
+/// The steps of a counterexample: the violating operations, with the faults and leaders of that time.
 pub fn story_of(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
     let Some(report) = shown(reports) else { return Vec::new() };
     let spans: Vec<_> = report.core.iter().filter_map(|at| run.spans.get(*at)).collect();
@@ -42,7 +42,7 @@ pub fn story_of(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
         return report.explanation.iter().take(TOLD).map(|line| line.trim().to_owned()).collect();
     };
     let mut places: Vec<usize> = spans.iter().flat_map(|span| [Some(span.invoked), span.completed]).flatten().collect();
-    // What was asked before the work began is not told.
+    // Include the start of the main phase, because operations before it are not rendered.
     places.extend(run.phases.iter().filter(|(phase, ..)| *phase == Phase::Main).map(|(.., at)| *at));
     places.extend(faults(&run.events[..=last], first));
     places.extend(leaders(&run.events[..=last], first));
@@ -52,7 +52,7 @@ pub fn story_of(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
     duress_hunt::counterexample::story(&events, &[])
 }
 
-/// Where faults begin and end that were in force at `first` or later.
+/// The indices of the start and end events of the faults that are active at or after index `first`.
 fn faults(events: &[Event], first: usize) -> Vec<usize> {
     let mut open = std::collections::BTreeMap::new();
     let mut places = Vec::new();
@@ -70,7 +70,7 @@ fn faults(events: &[Event], first: usize) -> Vec<usize> {
     places
 }
 
-/// Where nodes begin or cease to lead: all from `first` on, and for each the last before.
+/// The indices of leadership changes: all from `first` on, and each leader's last one before that.
 fn leaders(events: &[Event], first: usize) -> Vec<usize> {
     let mut known: std::collections::BTreeMap<&Host, (bool, Option<u64>, usize)> = Default::default();
     let mut places = Vec::new();

@@ -36,7 +36,7 @@ pub struct Drawing {
     pub same_run: Option<bool>,
 }
 
-/// What was run.
+/// The input of a diagram.
 enum Ran {
     Finding(Box<Repro>),
     Simulated(RunDir),
@@ -102,7 +102,7 @@ fn simulated(
     Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: Some(false) })
 }
 
-/// What real processes sent each other, as far as it was captured.
+/// Draws a real run from its packet capture.
 fn captured(
     engine: &Engine,
     directory: &RunDir,
@@ -126,7 +126,7 @@ fn captured(
     Ok(Drawing { from, to, svg: finished(diagram, run.events, from, to, true), same_run: None })
 }
 
-/// When it went wrong, or the first thing that the workload asked for.
+/// The interval around the violation, or else around the workload's first operation.
 fn moments(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
     let checkers = simulator(engine).checkers(&case.scenario);
     let judgement = duress_hunt::judge(run, &checkers, &BUDGET);
@@ -135,7 +135,7 @@ fn moments(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
     match (core, run.events.iter().position(asked)) {
         (None, Some(first)) => {
             let (_, to) = around(&run.events, &[first]);
-            // Without what comes next.
+            // Remove the margin, to exclude the next operation.
             (run.events[first].time, Time(to.0.saturating_sub(1_000_001)))
         }
         (core, _) => around(&run.events, core.map_or(&[], |core| core)),

@@ -82,7 +82,7 @@ pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Find
     }
 }
 
-/// Writes a page into a run's directory.
+/// Renders an HTML report into a run's directory.
 pub fn keep(engine: &Engine, page: &Page<'_>, directory: &RunDir) {
     store_page(engine, &page.html(), directory);
 }
@@ -93,7 +93,7 @@ fn store_page(engine: &Engine, html: &str, directory: &RunDir) {
     }
 }
 
-/// The verdict, and the first that was found wrong.
+/// The verdict, with the summary of the first report that led to it.
 fn headline(judged: &Judged) -> String {
     let results = &judged.results;
     let first = results.reports.iter().find(|report| report.verdict == results.verdict);

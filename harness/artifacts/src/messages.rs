@@ -1,4 +1,4 @@
-//! The messages of a simulated run, drawn.
+//! Message sequence diagrams of simulated runs.
 
 use duress_checker_api::Verdict;
 use duress_core::history::{Event, EventKind, Host, Time};
@@ -11,8 +11,8 @@ use duress_sim::SimRun;
 
 use crate::counterexample::window;
 
-/// From shortly before the first of these events to when the operations that begin with them are over; all, if there
-/// are none.
+/// The interval from shortly before the first invocation in `core` until all those operations complete. Covers the
+/// whole run if `core` is empty.
 pub fn around(events: &[Event], core: &[usize]) -> (Time, Time) {
     let end = events.last().map_or(Time(0), |event| event.time);
     let over = |at: &usize| {
@@ -25,14 +25,14 @@ pub fn around(events: &[Event], core: &[usize]) -> (Time, Time) {
     from.zip(to).map_or((Time(0), end), |(from, to)| (Time(from.0.saturating_sub(100_000_000)), Time(to.0 + 1_000_000)))
 }
 
-/// What a node does, without the names and contents of types, for which there is no room.
+/// Shortens the description of a node's step to fit the diagram, by dropping type names and their contents.
 fn brief(what: &str) -> &str {
     let types = what.match_indices(' ').find(|(at, _)| what[at + 1..].starts_with(|c: char| c.is_ascii_uppercase()));
     types.map_or(what, |(at, _)| &what[..at])
 }
 
-/// Carries a case out again and draws what its nodes told each other from one moment to another. `alone`: for a file of
-/// its own. Empty if nothing was told.
+/// Simulates a case again and draws its messages between `from` and `to`. `standalone` produces a complete SVG file.
+/// Returns an empty string if there are no messages.
 pub fn draw(engine: &Engine, case: &Case, from: Time, to: Time, alone: bool) -> String {
     let (diagram, run) = simulate(engine, case, from, to);
     finished(diagram, &run.events, from, to, alone)
@@ -41,8 +41,8 @@ pub fn draw(engine: &Engine, case: &Case, from: Time, to: Time, alone: bool) -> 
 /// Simulates a case, and collects the messages that a diagram from `from` to `to` needs.
 pub(crate) fn simulate(engine: &Engine, case: &Case, from: Time, to: Time) -> (Diagram, SimRun) {
     let mut diagram = Diagram::new(case.scenario.node_names());
-    // Messages under way at the beginning are drawn from where they were sent, and those at the end are not lost; that is
-    // not far away.
+    // Collect slightly beyond the interval, so that messages in flight at its start have a sender and those in flight
+    // at its end do not appear lost.
     const AROUND: u64 = 1_000_000_000;
     let (early, late) = (Time(from.0.saturating_sub(AROUND)), Time(to.0.saturating_add(AROUND)));
     let run = simulator(engine).traced(case, &mut |step| {
@@ -52,7 +52,7 @@ pub(crate) fn simulate(engine: &Engine, case: &Case, from: Time, to: Time) -> (D
         match &step.what {
             What::Sent { from, to, message } => diagram.sent(step.at, from, to, message),
             What::Received { from, to, message } => diagram.received(step.at, from, to, message),
-            // Timers and syncs are most of what happens, and say least.
+            // Timers and syncs are the most frequent and least informative steps.
             What::At { what, .. } if what.starts_with("timer") || what.starts_with("has synced") => {}
             What::At { node, what } => diagram.point(step.at, node, brief(what)),
             What::Lost { .. } | What::Noted(_) => {}
@@ -74,7 +74,7 @@ pub(crate) fn operations(hosts: Vec<Host>, events: &[Event]) -> Diagram {
     diagram
 }
 
-/// A diagram with what the history says of this time beside it.
+/// Annotates a diagram with the history's events in the interval, and renders it as SVG.
 pub(crate) fn finished(mut diagram: Diagram, events: &[Event], from: Time, to: Time, alone: bool) -> String {
     for event in events.iter().filter(|event| event.time >= from && event.time <= to) {
         if let Some(words) = noted(event) {

@@ -6,14 +6,14 @@ use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
 use duress_hunt::{BUDGET, Case, Repro, judge};
 
-/// Of a longer file only the end is taken, in bytes.
+/// Larger files are truncated to their tail.
 const LONGEST: u64 = 1 << 30;
-/// Of each node's log.
+/// The same limit for each node's log.
 const LOG: u64 = 16 << 20;
 
 /// A file of a bundle.
 pub(crate) struct Part {
-    /// Its name in there.
+    /// The path within the archive.
     pub(crate) name: String,
     pub(crate) from: From,
 }
@@ -41,7 +41,7 @@ pub(crate) fn is_simulated(from: &Path) -> bool {
 
 type Gathered = (String, Vec<Part>, Option<Repro>);
 
-/// The files of what is to be bundled, and the finding, if there is one.
+/// Returns the scenario's name, the files to bundle, and the repro if there is one.
 pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> {
     if from.is_file() {
         let repro = read_repro(engine, from)?;
@@ -94,7 +94,7 @@ pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> 
         add(name, path, LONGEST);
     }
     if first.is_none() && directory.is_simulated() && directory.history().is_file() {
-        // The same run again gives what makes it exactly repeatable elsewhere.
+        // Simulate the run again to produce a repro that replays exactly on other machines.
         first = simulated(engine, &directory)?;
         parts.extend(
             first.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: From::Text(repro.to_yaml()) }),

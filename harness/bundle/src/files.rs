@@ -15,9 +15,9 @@ use crate::detect::Syntax;
 pub(crate) const FOLDER: &str = "files/";
 /// Stands for the directory into which `replay` has unpacked the bundle.
 pub(crate) const ROOT_TOKEN: &str = "__BUNDLE__";
-/// The most files that are packed or unpacked.
+/// Maximum number of files to pack or unpack.
 pub(crate) const MAX_FILES: usize = 2_000;
-/// The most bytes that are packed or unpacked, in all files together.
+/// Maximum total size of the files to pack or unpack.
 pub(crate) const MAX_BYTES: u64 = 256 << 20;
 /// A larger file is not searched for the names of other files.
 const MAX_SEARCHED_BYTES: usize = 1 << 20;

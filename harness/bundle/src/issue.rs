@@ -1,4 +1,4 @@
-//! `ISSUE.md`: what is wrong, for a maintainer who never heard of Duress.
+//! Renders `ISSUE.md`, a bug report for a maintainer who does not know Duress.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -14,7 +14,7 @@ use serde_yaml::Value;
 use crate::mask::Mask;
 use crate::portable::Portable;
 
-/// The most lines of a checker's explanation that are shown.
+/// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;
 
 const CONTENTS: &str = "
@@ -208,7 +208,7 @@ fn program_name<'a>(command: &[&'a str]) -> Option<&'a str> {
     word.rsplit('/').next().filter(|_| !word.contains(char::is_whitespace))
 }
 
-/// What a property says, for whoever doesn't know its name.
+/// Explains a property to readers who do not know its name.
 fn wanted(property: &str) -> &'static str {
     match property {
         "linearizable" => {

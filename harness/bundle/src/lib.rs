@@ -1,6 +1,6 @@
 //! Bundles: a run or a finding in one file, for attaching to a bug report.
 //!
-//! A bundle is a zip archive: `ISSUE.md`, which says what is wrong to somebody who never heard of Duress;
+//! A bundle is a zip archive: `ISSUE.md`, a bug report for readers who do not know Duress;
 //! `manifest.json`; the run's own files; and the files that its scenario refers to.
 //!
 //! The scenario and its files must run again, so `portable` masks them reversibly and [`restore()`] undoes that. The run's

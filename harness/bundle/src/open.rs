@@ -16,7 +16,7 @@ use crate::files::FOLDER;
 pub(crate) const PLAIN_FORMAT: u64 = 1;
 /// The format of a bundle whose scenario has tokens and files of its own.
 pub(crate) const PORTABLE_FORMAT: u64 = 2;
-/// The file that says what made a bundle.
+/// The file that lists a bundle's contents and the version that wrote it.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
 /// The limit on the manifest, the scenario, the results and a repro, whatever size the archive declares.
@@ -24,11 +24,11 @@ const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 /// The limit on the entries of the archive.
 const MAX_ENTRIES: usize = 10_000;
 
-/// What a bundle is about.
+/// The replayable content of a bundle.
 pub enum Bundled {
-    /// A finding, exactly repeatable: the text of its file, and that file's name.
+    /// A finding that replays exactly: the contents and name of its repro file.
     Finding(Vec<u8>, String),
-    /// A run of real processes: its scenario, and the judges that found something.
+    /// A real run: its scenario, and the checkers that found a violation.
     Run(Vec<u8>, Vec<String>),
     /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
     Simulation(Vec<u8>, Vec<String>),
@@ -101,7 +101,7 @@ impl Archive {
     }
 }
 
-/// Reads what a bundle is about, and which version wrote it.
+/// Reads a bundle's replayable content, and the Duress version that wrote it.
 pub fn open(path: &Path) -> Result<(Bundled, String), Failure> {
     let mut archive = Archive::open(path)?;
     let version =

@@ -18,7 +18,7 @@ pub(crate) struct Packed {
     pub(crate) name: String,
     pub(crate) bytes: Vec<u8>,
     pub(crate) is_executable: bool,
-    /// How many credentials were masked in it.
+    /// The number of credentials masked in the file.
     pub(crate) masked: usize,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct Packed {
 pub(crate) struct Portable {
     /// The masked scenario.
     pub(crate) scenario: String,
-    /// How many credentials were masked in the scenario.
+    /// The number of credentials masked in the scenario.
     pub(crate) masked: usize,
     pub(crate) files: Vec<Packed>,
     /// Paths that the scenario needs and that are not in the bundle.

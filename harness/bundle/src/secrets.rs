@@ -52,7 +52,7 @@ pub(crate) struct Secret {
     pub(crate) value: String,
     /// The variable that supplies it to `replay`.
     pub(crate) variable: String,
-    /// Where it was found, such as `--requirepass in scenario.yaml`.
+    /// The credential's location, such as `--requirepass in scenario.yaml`.
     pub(crate) origin: String,
 }
 

@@ -2,16 +2,16 @@
 
 use serde::Serialize;
 
-/// How something was found.
+/// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// It is there.
+    /// The check passed.
     Ok,
-    /// It isn't there, and `duress run` needs it.
+    /// The check failed, and `duress run` needs the feature.
     Lacking,
-    /// It isn't there, and only what it is said to be for needs it.
+    /// The check failed, but only the use named in `needed_for` is affected.
     Optional,
 }
 
@@ -26,7 +26,7 @@ impl State {
     }
 }
 
-/// One thing that was tried.
+/// The result of one diagnostic check.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Check {
@@ -34,21 +34,21 @@ pub struct Check {
     pub name: String,
     /// Whether the check passed.
     pub state: State,
-    /// What it is needed for.
+    /// The functionality that depends on this check.
     pub needed_for: String,
-    /// What was found: a figure, a version, or what is wrong.
+    /// A measurement, a version, or a description of the problem.
     pub found: String,
-    /// What to do about it; empty if it is there, or nothing is known.
+    /// The suggested fix. Empty if the check passed or no fix is known.
     pub fix: String,
 }
 
 impl Check {
-    /// Something that runs need.
+    /// A check that must pass for runs to work.
     pub(crate) fn needed(name: &str, needed_for: &str, result: Result<String, Lack>) -> Check {
         Check::new(name, needed_for, State::Lacking, result)
     }
 
-    /// Something that runs can do without.
+    /// A check of an optional feature.
     pub(crate) fn optional(name: &str, needed_for: &str, result: Result<String, Lack>) -> Check {
         Check::new(name, needed_for, State::Optional, result)
     }
@@ -62,7 +62,7 @@ impl Check {
     }
 }
 
-/// What is wrong, and what to do about it.
+/// The cause of a failed check, with a suggested fix.
 #[derive(Clone, Debug)]
 pub(crate) struct Lack {
     what: String,

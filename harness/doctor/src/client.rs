@@ -1,5 +1,5 @@
-//! `duress doctor --client COMMAND`: does a client program keep to the protocol of `docs/clients.md`? It is tried
-//! alone, first where nobody serves, and then, if there is a server, with that.
+//! `duress doctor --client COMMAND`: checks that a client program follows the protocol in `docs/clients.md`. The client
+//! runs first against an address without a server, and then against the given server, if any.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -11,15 +11,14 @@ use serde_json::Value;
 
 use crate::check::{Check, Lack};
 
-/// An address of this machine at which nobody serves.
+/// A loopback address on which no server is expected to listen.
 const NOBODY: &str = "127.99.99.99";
-/// How long an answer may take: the first one of a program that has to start, on a busy machine too, and a
-/// request that is given up.
+/// Long enough for the program to start on a busy machine, or for its own request to time out.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// How long a program may go on when it is asked nothing more.
+/// Time allowed for the program to exit after its input is closed.
 const LAST: Duration = Duration::from_secs(2);
 
-/// A client program that runs.
+/// A running client program.
 struct Client {
     child: Child,
     asks: Option<ChildStdin>,
@@ -47,7 +46,7 @@ impl Client {
         Ok(Client { asks: child.stdin.take(), child, answers })
     }
 
-    /// Asks one operation, and returns its answer: the type, and all of it.
+    /// Sends one operation, and returns the reply's type and the whole reply.
     fn ask(&mut self, question: &str) -> Result<(String, Value), Lack> {
         let sent = self.asks.as_mut().map(|asks| writeln!(asks, "{question}").and_then(|()| asks.flush()));
         let line = match (sent, self.answers.recv_timeout(PATIENCE)) {
@@ -73,7 +72,7 @@ impl Client {
         }
     }
 
-    /// It must end when nobody asks any more.
+    /// Closes the client's input, and checks that the client exits without further output.
     fn end(mut self) -> Result<String, Lack> {
         self.asks = None;
         let mut more = Vec::new();
@@ -109,7 +108,8 @@ const WRITE: &str = r#"{"f":"write","key":"probe-1","value":1,"process":0}"#;
 const READ: &str = r#"{"f":"read","key":"probe-1","process":0}"#;
 const STRANGE: &str = r#"{"f":"no-such-operation","key":"probe-1","value":1,"process":0}"#;
 
-/// Tries a client's command, in which `{address}` is where it is to ask; `at` is a server's address, if there is one.
+/// Runs all checks on a client command, in which `{address}` stands for the address to contact. `server` is the address
+/// of a running server, if there is one.
 pub fn all(command: &[String], at: Option<&str>) -> Vec<Check> {
     let check = |name: &str, result| Check::needed(name, "every verdict", result);
     let mut checks = Vec::new();

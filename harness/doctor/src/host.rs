@@ -1,4 +1,4 @@
-//! The checks themselves: each really tries what it tells of, and leaves nothing behind.
+//! Checks of this machine. Each check exercises the real feature and cleans up afterwards.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -12,18 +12,18 @@ use nix::sys::resource::{Resource, getrlimit};
 
 use crate::check::{Check, Lack, State};
 
-/// Nothing here waits longer for an answer of another program.
+/// Time allowed for one reply from a child process.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// By how much the clock of an own child is set ahead.
+/// The jump applied to the test child's clock.
 const JUMP: Duration = Duration::from_secs(3600);
-/// Runs open this many files, more or less, and leave room for a target's own.
+/// Approximately the number of files that a run opens, with headroom for the target.
 const MIN_DESCRIPTORS: u64 = 1024;
-/// A sync is timed so often at most, and for so long altogether.
+/// Maximum count and total duration of the timed fsyncs.
 const SYNCS: (usize, Duration) = (30, Duration::from_secs(1));
-/// Nodes sync before they acknowledge anything: slower than this, little is acknowledged.
+/// Nodes fsync before they acknowledge, so a slower disk leaves a run with few acknowledged operations.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
 
-/// Everything that is checked, in the order in which it is shown.
+/// Runs all checks, in display order.
 pub fn all(out: &Path) -> Vec<Check> {
     let mut checks: Vec<Check> = duress_local::preflight().checks.into_iter().map(of_the_sandbox).collect();
     checks.extend([
@@ -61,7 +61,7 @@ fn descriptors() -> Result<String, Lack> {
     Err(Lack::new(format!("at most {soft}"), fix))
 }
 
-/// How long the disk under the run directory takes to make a small write durable.
+/// Checks the fsync latency of the disk that holds the run directory.
 fn syncs(out: &Path) -> Result<String, Lack> {
     let place = out.ancestors().find(|place| place.is_dir()).unwrap_or(Path::new("."));
     let refused = |e: io::Error| {
@@ -81,7 +81,7 @@ fn syncs(out: &Path) -> Result<String, Lack> {
 fn sync_time(place: &Path) -> io::Result<Duration> {
     let path = place.join(format!(".duress-doctor-{}", std::process::id()));
     let mut file = File::create_new(&path)?;
-    // It has no name from here on, so nothing is left however this ends.
+    // Unlink the file now, so that even a crash leaves nothing behind.
     fs::remove_file(&path)?;
     let began = Instant::now();
     let mut times = Vec::new();
@@ -95,7 +95,7 @@ fn sync_time(place: &Path) -> io::Result<Duration> {
     Ok(times[times.len() / 2])
 }
 
-/// Skews an own child's clock and has it tell the time.
+/// Skews a child process's clock and verifies that the child sees the jump.
 fn clock_patching() -> Result<String, Lack> {
     let mut teller = Teller::start().map_err(|e| Lack::new(format!("can't start a child: {e}"), ""))?;
     let silent = |e: io::Error| Lack::new(format!("the child doesn't tell the time: {e}"), "");
@@ -114,7 +114,7 @@ fn clock_patching() -> Result<String, Lack> {
     Ok(format!("a child's clock was set ahead, and {:.3} s passed for it", seen.as_secs_f64()))
 }
 
-/// A child that tells the time when asked.
+/// A child process that reports its wall-clock time on request.
 struct Teller(Child);
 
 impl Teller {
@@ -124,13 +124,13 @@ impl Teller {
         command.spawn().map(Teller)
     }
 
-    /// The time that it has, since 1970.
+    /// The child's time since the Unix epoch.
     fn ask(&mut self) -> io::Result<Duration> {
         let ended = || io::Error::from(io::ErrorKind::UnexpectedEof);
         self.0.stdin.as_mut().ok_or_else(ended)?.write_all(b"\n")?;
         let output = self.0.stdout.as_mut().ok_or_else(ended)?;
         let mut answer = Vec::new();
-        // It says one line for each that it reads, so nothing is lost in this buffer.
+        // The child writes one line per request, so dropping this buffer loses nothing.
         BufReader::new(output).take(64).read_until(b'\n', &mut answer)?;
         let nanos =
             std::str::from_utf8(&answer).ok().and_then(|text| text.trim_end().parse().ok()).ok_or_else(ended)?;
@@ -145,7 +145,7 @@ impl Drop for Teller {
     }
 }
 
-/// The child's side: tells the time for each line that comes, until none comes any more.
+/// The child's side of the clock check: prints the time for each input line, until end of input.
 pub fn tell_time() -> io::Result<()> {
     let mut output = io::stdout();
     for line in BufReader::new(io::stdin()).lines() {
@@ -162,7 +162,7 @@ fn tshark() -> Result<String, Lack> {
     Ok(path.display().to_string())
 }
 
-/// Where a program is, by `PATH`.
+/// Finds an executable in `PATH`.
 fn program(name: &str) -> Option<PathBuf> {
     use std::os::unix::fs::PermissionsExt;
     let runs = |path: &PathBuf| fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);

@@ -1,6 +1,6 @@
-//! `duress doctor SCENARIO`: proves each part of a scenario alone, by two short runs. Do the nodes start? Does
-//! a client get answers, and to what? What do the nodes say of themselves? Does each kind of fault take
-//! effect, and does everybody answer again afterwards?
+//! `duress doctor SCENARIO`: verifies each part of a scenario with two short runs. The first, without faults, checks
+//! startup, operations and reported roles. The second checks that each fault kind takes effect and that the cluster
+//! recovers.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,19 +18,19 @@ use duress_scenario::{Override, Scenario};
 
 use crate::check::{Check, Lack};
 
-/// A run of a scenario, with some of it changed.
+/// A trial run of the scenario with overrides.
 struct Tried {
     scenario: Scenario,
     directory: RunDir,
     events: Vec<Event>,
     ended: Option<Ended>,
-    /// Why it was not carried out to its end.
+    /// The error that aborted the run.
     failed: Option<String>,
-    /// What is wrong with what the target did, if anything is.
+    /// The summary of the first violation, if any.
     wrong: Option<String>,
 }
 
-/// What is tried where no scenario is given: a fault of each sort.
+/// The scenario used when none is given: one fault of each family.
 const ANY: &str = "faults: [partition, pause, clock-jump, slow-disk]\ntarget: ";
 
 /// The scenario to diagnose, and where to run it.
@@ -86,7 +86,7 @@ fn attempt(engine: &Engine, asked: &Options<'_>, changes: &[String]) -> Result<T
     Ok(Tried { scenario, directory, events, ended, failed: run.err().map(|failure| failure.to_string()), wrong })
 }
 
-/// Proves each part of the scenario in this file. What can't be proven keeps a run from meaning something.
+/// Verifies each part of the scenario. A failed check means that the verdict of a full run would be unreliable.
 pub fn all(engine: &Engine, asked: &Options<'_>) -> Result<Vec<Check>, Failure> {
     let calm = attempt(engine, asked, &["faults=none".into(), "time=3s".into(), "limits.heal=null".into()])?;
     let mut checks = vec![starts(&calm)];
@@ -99,7 +99,7 @@ pub fn all(engine: &Engine, asked: &Options<'_>) -> Result<Vec<Check>, Failure> 
     checks.extend(roles(&calm));
     let mut kinds = kinds(&read(engine, asked, &[])?);
     for kind in std::mem::take(&mut kinds) {
-        // What can't be had at all keeps nobody from trying the rest.
+        // An unsupported fault kind must not prevent testing the others.
         match real::check(engine, world(engine, asked)?, &read(engine, asked, &[format!("faults={kind}")])?) {
             Ok(()) => kinds.push(kind),
             Err(why) => {
@@ -111,7 +111,7 @@ pub fn all(engine: &Engine, asked: &Options<'_>) -> Result<Vec<Check>, Failure> 
         return Ok(checks);
     }
     let faults = format!("faults={{kinds: [{}], interval: 4s, duration: 1500ms}}", kinds.join(", "));
-    // Each kind has its turn before one comes again.
+    // The schedule uses every kind once before it repeats one.
     let time = format!("time={}s", 4 * kinds.len() + 3);
     let harmed = attempt(engine, asked, &[faults, time, "limits.heal=null".into()])?;
     checks.extend(faults_of(&harmed, &kinds));
@@ -173,7 +173,7 @@ fn stays_up(tried: &Tried) -> Check {
     Check::needed("programs keep running", "every verdict", result)
 }
 
-/// A line for each operation: how often it succeeded, and why it did not.
+/// One check per operation type, with its outcome counts and most common error.
 fn operations(tried: &Tried) -> Vec<Check> {
     #[derive(Default)]
     struct Count {
@@ -199,7 +199,7 @@ fn operations(tried: &Tried) -> Vec<Check> {
         if let Some((error, _)) = errors.iter().max_by_key(|(_, count)| **count) {
             found += &format!("; mostly `{error}`");
         }
-        // A compare-and-set may have met another value each time. Of most operations one has to know what became of them.
+        // Every compare-and-set may legitimately fail. At least half of the operations must have a definite outcome.
         let result = match (ok > 0 || (name == "cas" && fail > 0)) && info <= ok + fail {
             true => Ok(found),
             false => {
@@ -220,7 +220,7 @@ fn operations(tried: &Tried) -> Vec<Check> {
     checks
 }
 
-/// Whether what clients were told can be true, while nobody did any harm.
+/// Checks that the fault-free run has no violation.
 fn makes_sense(tried: &Tried) -> Check {
     let result = match &tried.wrong {
         None => Ok("3 s without any fault kept every promise".to_owned()),
@@ -233,7 +233,7 @@ fn makes_sense(tried: &Tried) -> Check {
     Check::needed("answers make sense", "every verdict", result)
 }
 
-/// What the nodes say that they are, where a target has roles.
+/// Checks that a node reports being the leader, if the target has leaders.
 fn roles(tried: &Tried) -> Option<Check> {
     if !tried.scenario.target.leads() {
         return None;
@@ -256,7 +256,7 @@ fn roles(tried: &Tried) -> Option<Check> {
     Some(Check::needed("somebody leads", "faults that hit the primary", result))
 }
 
-/// A line for each kind of fault: the evidence.
+/// One check per fault kind, with its evidence.
 fn faults_of(tried: &Tried, kinds: &[&'static str]) -> Vec<Check> {
     let Ok(run) = Run::new(&tried.events, false) else { return Vec::new() };
     let line = |kind: &&'static str| {

@@ -12,13 +12,13 @@ use nix::sys::statfs::{CGROUP2_SUPER_MAGIC, statfs};
 
 use crate::journal::{Entry, Journal, Undo};
 
-/// What became of one thing that was found.
+/// The result of cleaning up one leftover.
 pub enum Outcome {
     /// The change was undone, or would be in a dry run.
     Undone,
     /// There was nothing left to undo, for this reason.
     Over(String),
-    /// It isn't ours to undo now, for this reason.
+    /// The leftover was not touched, for this reason.
     Left(String),
     /// Undoing the change failed with this error.
     Failed(String),
@@ -46,7 +46,7 @@ pub fn clean_up(dry_run: bool, report: &mut dyn FnMut(&str, Outcome)) -> Result<
     Ok(())
 }
 
-/// Ends processes of sandboxes whose controller is gone.
+/// Kills sandbox processes whose controller has exited.
 fn processes(dry: bool, report: &mut dyn FnMut(&str, Outcome)) -> io::Result<()> {
     for leftover in leftovers()? {
         let (pid, command, controller) = (leftover.pid, &leftover.command, leftover.controller.pid());
@@ -76,7 +76,7 @@ fn describe(undo: &Undo) -> String {
     }
 }
 
-/// The life of the process that a text names, or what hinders knowing it.
+/// Parses a process identity and determines whether the process is still alive.
 fn life(of: &str) -> Result<(Identity, Life), Outcome> {
     let identity: Identity = of.parse().map_err(Outcome::Left)?;
     let life = identity.life().map_err(|e| Outcome::Failed(e.to_string()))?;
@@ -144,7 +144,7 @@ fn remove_cgroup(path: &Path, dry: bool) -> Outcome {
         Ok(_) if dry => return Outcome::Undone,
         Ok(_) => {}
     }
-    // An empty one can be removed, and only by who may.
+    // The kernel removes only an empty cgroup, and checks permissions.
     match std::fs::remove_dir(path) {
         Ok(()) => Outcome::Undone,
         Err(e) => Outcome::Failed(e.to_string()),

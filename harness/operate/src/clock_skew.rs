@@ -1,5 +1,5 @@
-//! Skews that end for certain: the clocks are held by a second process, and each of the two
-//! resets them when the other one is killed. If both are, the undo journal knows of them.
+//! Clock skews that are always undone. A child process holds the skew, and if either the parent or the child is killed,
+//! the other resets the clocks. If both are killed, the undo journal still records the skew.
 
 use std::ffi::OsString;
 use std::os::fd::AsFd;
@@ -14,10 +14,9 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::journal::{Journal, Noted, Undo};
 
-/// How often the descendants of a process are looked for.
+/// Poll interval for new descendants.
 const LOOK: Duration = Duration::from_millis(20);
-/// How often the process itself is looked for without descendants: whether it executes another
-/// program. Also the longest that is waited at a time.
+/// Poll interval without `--tree`, to detect that the process has executed another program. No single wait is longer.
 const GLANCE: Duration = Duration::from_millis(500);
 
 /// The processes and clocks that a skew applies to.
@@ -65,14 +64,14 @@ fn failure(error: ClockError) -> Failure {
 /// Starts this program with `arguments`, which must make it call [`hold`], and returns its exit code.
 pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Result<u8, Failure> {
     let failed = |e| Failure::infrastructure("can't start the process that holds the clocks", e);
-    // In a process group of its own, so that what interrupts this one from a terminal spares it.
+    // A separate process group shields the child from the terminal's Ctrl-C.
     let mut keeper = Command::new("/proc/self/exe")
         .args(arguments)
         .stdin(Stdio::piped())
         .process_group(0)
         .spawn()
         .map_err(failed)?;
-    // It lives as long as this end of the pipe is open, and `wait` would close it.
+    // The child runs only while this pipe is open, and `wait` would close it.
     let lifeline = keeper.stdin.take();
     let status = keeper.wait().map_err(failed)?;
     drop(lifeline);
@@ -86,7 +85,7 @@ pub fn hold_in_child(selection: &Selection<'_>, arguments: &[OsString]) -> Resul
     Err(Failure::infrastructure("the process that held the clocks was killed", killed))
 }
 
-/// Skews, and holds the skew for a time if there is one, or until the lifeline breaks.
+/// Applies the skew. With a duration, resets it after that time or when the parent exits.
 pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) -> Result<(), Failure> {
     let changes = selection.changes(change);
     let mut skewed: Vec<i32> = Vec::new();
@@ -103,7 +102,7 @@ pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) 
                 skewed.push(pid);
                 continue;
             }
-            // A process that has executed another program has true clocks again.
+            // `exec` discards the skew.
             let stale = known && state.is_ok_and(|state| !state.replaced);
             if (known && !(stale && change != Change::Reset)) || (!selection.tree && pid != selection.pid) {
                 continue;
@@ -136,7 +135,7 @@ pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) 
     }
     // A failure for one process must not prevent the reset of the others.
     let mut ended: Vec<_> = skewed.iter().map(|pid| reset(selection, *pid)).collect();
-    // Children that were forked since the last look.
+    // Children that were forked since the last poll.
     let is_late =
         |pid: &i32| !skewed.contains(pid) && !bystanders.contains(pid) && read(*pid).is_ok_and(|s| s.replaced);
     ended.extend(family(selection.pid).into_iter().filter(is_late).map(|pid| reset(selection, pid)));
@@ -148,13 +147,13 @@ pub fn hold(selection: &Selection<'_>, change: Change, lasts: Option<Duration>) 
     begun.and(ended)
 }
 
-/// Notes a skew before it comes into force. In a sandbox there is no need: the process doesn't
-/// outlive it.
+/// Records a skew in the undo journal before it is applied. This is unnecessary in a sandbox, which the process cannot
+/// outlive.
 fn note(selection: &Selection<'_>, pid: i32) -> Result<Option<Noted>, Failure> {
     if std::env::var_os(MARK).is_some() {
         return Ok(None);
     }
-    // One that is gone is reported by whoever tries to skew it.
+    // If the process has exited, the attempt to skew it reports the error.
     let Ok(process) = Identity::of(pid.unsigned_abs()) else { return Ok(None) };
     let clocks = selection.clocks.iter().map(Clock::to_string).collect();
     let journal = Journal::of_this_user();
@@ -163,12 +162,12 @@ fn note(selection: &Selection<'_>, pid: i32) -> Result<Option<Noted>, Failure> {
     noted.map(Some).map_err(refused)
 }
 
-/// Waits; true if whoever started this process is gone.
+/// Waits up to `timeout` for the parent process to exit, and returns whether it has.
 fn broken(within: Duration) -> bool {
     let milliseconds = u16::try_from(within.as_millis().max(1)).unwrap_or(u16::MAX);
     let stdin = std::io::stdin();
     let mut lifeline = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
-    // Nothing is ever said on it: that it can be read means that it has ended.
+    // The parent never writes to the pipe, so readability means end of file.
     poll(&mut lifeline, PollTimeout::from(milliseconds)).is_ok_and(|ready| ready > 0)
 }
 

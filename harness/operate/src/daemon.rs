@@ -20,7 +20,7 @@ use crate::protocol::{Standing, Wanted};
 use crate::registry;
 use crate::registry::Kept;
 
-/// No cluster is kept for longer.
+/// Maximum lifetime of a cluster.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 /// The time that a cluster has to shut down, on top of what the limits of its scenario allow.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(300);
@@ -33,8 +33,8 @@ pub fn make_interactive(scenario: &mut Scenario) {
 /// Creates a cluster's run directory under `out`, and stores the scenario in it.
 pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<RunDir, Failure> {
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
-    // What is asked of a cluster by hand is nobody else's business. Somebody else's programs may run as other users, and
-    // have their data in there.
+    // Manual operations are private to this user. External programs are the exception: they may run as other users and
+    // keep their data in this directory.
     if engine.target_of(scenario)?.programs().is_none() {
         std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o700))
             .map_err(|e| Failure::infrastructure("can't keep the run to ourselves", e))?;
@@ -42,17 +42,17 @@ pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<Ru
     Ok(directory)
 }
 
-/// Has another process keep a cluster, and waits until it serves.
+/// Starts a cluster in a daemon process, and waits until it is ready.
 pub fn start(engine: &Engine, directory: &RunDir, name: &str, world: &str) -> Result<Kept, Failure> {
     let mut kept = described(engine, directory, name, std::process::id())?;
     let failed = |e| Failure::infrastructure("its keeper can't be started", e);
-    // It is taken off the list, and its log with it, before anybody here has read why it ended.
+    // Keep the log open: the daemon may unregister, deleting the file, before its error is read here.
     let mut log =
         File::options().read(true).write(true).create(true).truncate(true).open(kept.log()?).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.arg("keep").arg("--run").arg(directory.path()).args(["--name", name, "--world", world]);
     command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log.try_clone().map_err(failed)?);
-    // It outlives the terminal, and what is typed there isn't meant for it.
+    // The daemon must outlive the terminal and not receive its signals.
     let mut keeper = command.process_group(0).spawn().map_err(failed)?;
     kept.keeper = Identity::of(keeper.id()).map_err(failed)?.to_string();
     loop {
@@ -78,19 +78,19 @@ fn described(engine: &Engine, directory: &RunDir, name: &str, keeper: u32) -> Re
     Ok(Kept { name: name.into(), scenario, directory: directory.path().into(), keeper })
 }
 
-/// Where a cluster is kept.
+/// Whether a cluster's daemon is attached to a terminal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keeper {
-    /// Before somebody's eyes. Unless it is to be quiet, a terminal shows how it is.
+    /// Runs in the user's terminal and shows progress.
     Foreground {
         /// Whether to hide the progress line.
         quiet: bool,
     },
-    /// Where nobody sees what it says.
+    /// Runs detached, with its output in a log file.
     Background,
 }
 
-/// Keeps a cluster until it is to go down, and judges it.
+/// Runs a cluster until it is shut down, and then checks its history.
 pub fn keep(engine: &Engine, directory: &RunDir, name: &str, world: &str, keeper: Keeper) -> Result<Judged, Failure> {
     let quiet = keeper != Keeper::Foreground { quiet: false };
     let scenario = scenario::stored(engine, directory)?;
@@ -105,14 +105,15 @@ pub fn keep(engine: &Engine, directory: &RunDir, name: &str, world: &str, keeper
     let judged = real::carry_out(engine, real::backend(engine, world)?, directory, &scenario, how, |judged| {
         html::page(engine, judged, directory, &scenario, again, String::new());
     });
-    // Whoever waits for its end looks at its results then. What failed unseen stays on the list, so that it is told.
+    // A caller that waits for the shutdown reads the stored results. A failed background cluster stays registered, so
+    // that a later command can report the failure.
     if judged.is_ok() || keeper != Keeper::Background {
         kept.forget()?;
     }
     judged
 }
 
-/// The command that makes a scenario of what was done.
+/// The command that converts the run's manual faults into a scenario.
 fn record(directory: &RunDir) -> String {
     format!("{} record {}", program::name(), shell_path(directory.path()))
 }
@@ -136,7 +137,7 @@ pub fn shutdown_verdict(results: &Results) -> Verdict {
     }
 }
 
-/// How long a cluster may take to recover, to be read back and to be checked.
+/// Time allowed for recovery, final reads and checking.
 fn shutdown_timeout(engine: &Engine, kept: &Kept) -> Duration {
     let limits =
         kept.run().and_then(|run| scenario::stored(engine, &run)).map(|scenario| scenario.limits).unwrap_or_default();
@@ -159,7 +160,7 @@ pub fn stop(engine: &Engine, kept: &Kept) -> Result<Option<Results>, Failure> {
         kept.results()
     } else {
         kept.forget()?;
-        // Nobody judged it, or not all of it: only a promise that is broken stays so.
+        // The run was not fully checked, so only a violation is conclusive.
         kept.results().filter(|results| results.verdict == Verdict::Invalid)
     };
     Ok(results)

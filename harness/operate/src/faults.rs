@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::protocol::Wanted;
 use crate::registry::Kept;
 
-/// What is usual of a kind of fault, done to a node, or to its links with the others; as a scenario has it.
+/// The scenario settings of a typical fault of this kind on `node`, or on its links to `others`.
 pub(crate) fn typical(kind: Kind, node: &str, others: &[&str]) -> Value {
     let mut settings = measure(kind);
     match kind.on() {
@@ -26,7 +26,7 @@ pub(crate) fn typical(kind: Kind, node: &str, others: &[&str]) -> Value {
     }
 }
 
-/// A fault in a line, as a person writes it in a scenario: what needs no quotation marks has none.
+/// Formats a fault as one line of scenario YAML, quoting only where necessary.
 pub fn written(value: &Value) -> String {
     let plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.+%".contains(c));
     match value {
@@ -41,7 +41,7 @@ pub fn written(value: &Value) -> String {
     }
 }
 
-/// How much is usual of a kind of fault.
+/// The default parameters of a fault kind, without a selector.
 fn measure(kind: Kind) -> Map<String, Value> {
     let fault = kind.typical().into_iter().next().map(|effect| match effect {
         Effect::Links(harm) => Fault::links(Grudge::Halves, harm),
@@ -58,8 +58,8 @@ fn measure(kind: Kind) -> Map<String, Value> {
     settings
 }
 
-/// A fault as a scenario has it: its kind, and whom it hits how much. Of a fault of links, some of `nodes` alone are one
-/// side, and the others the other.
+/// Builds a fault in scenario syntax from its kind, selector and `KEY=VALUE` settings. For a link fault, a plain list
+/// of nodes selects the links between them and the rest of `nodes`.
 pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
     let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("there is no fault {name}")))?;
     let (links, mut settings) = (kind.on() == On::Links, measure(kind));
@@ -96,7 +96,7 @@ pub fn described(name: &str, whom: Option<&str>, set: &[String], nodes: &[Host])
             ("who", if names.len() == 1 { names[0].as_str().into() } else { json!(names) })
         }
     });
-    // Whom alone is said without a key, but for links.
+    // A selector without other settings needs no key, unless it lists links.
     let value = match whom {
         Some(("grudge" | "who", whom)) if settings.is_empty() => whom,
         Some((key, whom)) => {
@@ -124,7 +124,7 @@ pub enum Recovery {
     TimedOut,
 }
 
-/// How long the target takes to answer again.
+/// Measures the time until the target accepts a write again.
 pub fn recovery(engine: &Engine, kept: &Kept) -> Result<Recovery, Failure> {
     let began = std::time::Instant::now();
     let scenario = scenario::stored(engine, &kept.run()?)?;

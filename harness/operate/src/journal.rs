@@ -1,10 +1,8 @@
-//! The undo journal: what this program does to the machine outside a sandbox, and would outlive
-//! it, is written down before it is done, and struck out once it is undone. `duress cleanup` undoes
-//! what is left of controllers that are gone.
+//! The undo journal. A change outside a sandbox that would outlive this process is recorded before it is made, and the
+//! entry is removed once the change is undone. `duress cleanup` undoes the entries of crashed controllers.
 //!
-//! One file for each entry, in a directory that only this user can enter. A file appears by a
-//! rename, so that there are no halves; links are never followed, and what somebody else owns is
-//! never read.
+//! Each entry is one file in a directory private to this user, created atomically by a rename. Symlinks are never
+//! followed, and other users' files are never read.
 
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -22,27 +20,27 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the entries' format.
 const VERSION: u32 = 1;
-/// No entry is longer, in bytes.
+/// Maximum size of an entry.
 const MAX_ENTRY: u64 = 64 << 10;
-/// No more entries are looked at.
+/// Maximum number of entries that are read.
 const MAX_ENTRIES: usize = 10_000;
-/// A half-written entry is left alone for so long: its writer may still be at it.
+/// A younger partial entry is kept, because it may still be being written.
 const HALF_WRITTEN: Duration = Duration::from_secs(60);
 
-/// What is to be undone.
+/// A change to undo.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Undo {
-    /// Clocks of a process tell another time than the true one.
+    /// A process's clocks were skewed.
     Clocks {
-        /// The process, as [`Identity`] writes it.
+        /// The process, as a formatted [`Identity`].
         process: String,
-        /// Which clocks, by name.
+        /// The names of the skewed clocks.
         clocks: Vec<String>,
     },
-    /// A control group was made.
+    /// A cgroup was created.
     Cgroup {
-        /// Its directory.
+        /// The cgroup's directory.
         path: PathBuf,
     },
 }
@@ -52,7 +50,7 @@ pub(crate) enum Undo {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
     version: u32,
-    /// Who made it and is to undo it, as [`Identity`] writes it.
+    /// The controller that made the change and must undo it, as a formatted [`Identity`].
     pub(crate) controller: String,
     pub(crate) undo: Undo,
 }
@@ -63,16 +61,15 @@ pub(crate) struct Journal {
     directory: PathBuf,
 }
 
-/// An entry in the journal. It stays there, whatever becomes of this program, until it is
-/// [struck out](Noted::undone).
+/// A handle to a journal entry. The entry persists, even across a crash, until it is [removed](Noted::undone).
 #[derive(Debug)]
-#[must_use = "what is noted is to be undone, and then struck out"]
+#[must_use = "undo the change and then remove the entry"]
 pub(crate) struct Noted {
     path: PathBuf,
 }
 
 impl Noted {
-    /// Strikes the entry out. That it is gone already is no error.
+    /// Removes the entry. Succeeds if it is already gone.
     pub(crate) fn undone(self) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
@@ -81,24 +78,23 @@ impl Noted {
     }
 }
 
-/// What the journal holds under one name.
+/// One file in the journal.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub(crate) path: PathBuf,
-    /// The entry, or why it can't be had.
+    /// The parsed entry, or the reason that it is unreadable.
     pub(crate) entry: Result<Entry, String>,
 }
 
 impl Found {
-    /// A handle to strike it out.
+    /// A handle for removing the entry.
     pub(crate) fn noted(&self) -> Noted {
         Noted { path: self.path.clone() }
     }
 }
 
 impl Journal {
-    /// This user's journal: in the directory that the system keeps for what lasts as long as the
-    /// user is logged in, else in the one for temporary files.
+    /// The current user's journal, in their runtime directory or else under `/tmp`.
     pub(crate) fn of_this_user() -> Journal {
         let given = std::env::var_os("XDG_RUNTIME_DIR").filter(|given| Path::new(given).is_absolute());
         let user = geteuid();
@@ -110,7 +106,7 @@ impl Journal {
         Journal { directory }
     }
 
-    /// A journal elsewhere.
+    /// A journal in the given directory.
     #[cfg(test)]
     fn at(directory: PathBuf) -> Journal {
         Journal { directory }
@@ -120,7 +116,7 @@ impl Journal {
         &self.directory
     }
 
-    /// Notes what is about to be done.
+    /// Records a change that is about to be made.
     pub(crate) fn note(&self, undo: Undo) -> io::Result<Noted> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         self.make()?;
@@ -133,14 +129,14 @@ impl Journal {
         let path = self.directory.join(format!("{name}.json"));
         let written = file.write_all(&text).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&half, &path));
         if let Err(e) = written {
-            // It says nothing yet, so what can't be removed does no harm.
+            // A partial file is never read as an entry, so failing to remove it is safe.
             let _ = fs::remove_file(&half);
             return Err(e);
         }
         Ok(Noted { path })
     }
 
-    /// Makes the directory, unless it is there.
+    /// Creates the directory if it is missing.
     fn make(&self) -> io::Result<()> {
         match DirBuilder::new().mode(0o700).create(&self.directory) {
             Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
@@ -148,7 +144,7 @@ impl Journal {
         }
     }
 
-    /// A folder beside the entries, for what else nobody but this user may see. It is made if it is missing.
+    /// A private subdirectory for other per-user state, created if missing.
     pub(crate) fn folder(&self, name: &str) -> io::Result<PathBuf> {
         self.make()?;
         let inner = Journal { directory: self.directory.join(name) };
@@ -156,7 +152,7 @@ impl Journal {
         Ok(inner.directory)
     }
 
-    /// Everything in the journal, in the order of the names.
+    /// All entries, sorted by file name.
     pub(crate) fn entries(&self) -> io::Result<Vec<Found>> {
         let listed = match fs::symlink_metadata(&self.directory) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -179,8 +175,8 @@ impl Journal {
         Ok(paths.into_iter().map(|path| Found { entry: read(&path), path }).collect())
     }
 
-    /// The directory must be this user's alone, and no link: in a directory for temporary files
-    /// anybody could have put it there.
+    /// Checks that the directory is private to this user and not a symlink, since any user could have created it in
+    /// `/tmp`.
     fn check_owner(&self) -> io::Result<()> {
         let seen = fs::symlink_metadata(&self.directory)?;
         let wrong = if !seen.is_dir() {
@@ -197,7 +193,7 @@ impl Journal {
     }
 }
 
-/// Removes a half-written entry whose writer has had all the time it could need.
+/// Removes a partial entry that is older than the grace period.
 fn forget_half(path: &Path) -> io::Result<()> {
     let written = match fs::symlink_metadata(path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -299,9 +295,9 @@ mod tests {
         fs::write(place(".new.half"), "").unwrap();
         let found = journal.entries().unwrap();
         let good: Vec<bool> = found.iter().map(|found| found.entry.is_ok()).collect();
-        // Names of our own begin with a digit.
+        // The real entry sorts first, because its name starts with a digit.
         assert_eq!(good, [true, false, false, false, false, false, false], "{found:?}");
-        assert!(place(".new.half").exists(), "its writer may still be at it");
+        assert!(place(".new.half").exists(), "a recent partial entry must be kept");
         let old = std::time::SystemTime::now() - Duration::from_secs(3600);
         File::options().write(true).open(place(".new.half")).unwrap().set_modified(old).unwrap();
         journal.entries().unwrap();

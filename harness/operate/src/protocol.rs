@@ -6,13 +6,13 @@ use duress_core::history::{Host, Op};
 use duress_run::Look;
 use serde::{Deserialize, Serialize};
 
-/// What can be wanted of a cluster: one line of JSON, answered by another.
+/// A request to a cluster. Each request and each reply is one line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wanted {
-    /// How things stand: a [`Standing`].
+    /// Queries the status. The reply is a [`Standing`].
     Look,
-    /// An operation: a [`Completion`](duress_core::history::Completion).
+    /// Invokes an operation. The reply is a [`Completion`](duress_core::history::Completion).
     Ask {
         /// The operation to invoke.
         op: Op,
@@ -21,39 +21,39 @@ pub enum Wanted {
         /// The node to contact first.
         node: Option<Host>,
     },
-    /// A fault, in the words of a scenario: a [`Shown`](duress_run::Shown).
+    /// Injects a fault. The reply is a [`Shown`](duress_run::Shown).
     Harm {
         /// The fault in scenario syntax.
         fault: String,
         /// The time until the fault heals by itself.
         lasts: Duration,
     },
-    /// The end of these faults, or of all if there are none: a list of those.
+    /// Heals the given faults, or all if the list is empty. The reply lists the healed faults.
     Heal {
         /// Fault numbers.
         faults: Vec<u64>,
     },
-    /// The workload, at a rate; or no more of it.
+    /// Starts or stops the workload.
     Load {
         /// Operations per second. Zero is unlimited, and `None` stops the workload.
         rate: Option<f64>,
     },
-    /// A program on a host: its wait status, and the file that has what it said.
+    /// Runs a program on a host. The reply is its wait status and the path of its output log.
     Execute {
         /// The host to run on.
         host: Host,
         /// The program and its arguments.
         command: Vec<String>,
     },
-    /// The end.
+    /// Shuts the cluster down.
     End,
 }
 
-/// How a kept cluster stands.
+/// The status of a long-running cluster.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Standing {
     /// The nodes, active faults and operation counts.
     pub look: Look,
-    /// Whether the workload's answers have shown a violation.
+    /// Whether the online checker has found a violation.
     pub violated: bool,
 }

@@ -12,7 +12,7 @@ use duress_fault::Timed;
 use duress_scenario::{Faults, Scenario};
 use serde::{Deserialize, Serialize};
 
-/// A fault that was asked for by hand, in the words of a scenario.
+/// A manually injected fault, in scenario syntax.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ByHand {
     pub(crate) number: u64,
@@ -26,12 +26,12 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     let notes = std::fs::read_to_string(directory.by_hand()).map_err(|e| failed(&e))?;
     let (times, begun, end) = times(&directory.history())?;
     let since = |time: Time| time.duration().saturating_sub(begun.duration());
-    // To the hundredth of a second: nobody's hand is steadier.
+    // Round to 10 ms, since manual timing is no more precise.
     let round = |time: Duration| Duration::from_millis(time.as_millis() as u64 / 10 * 10);
     let mut faults = Vec::new();
     for line in notes.lines() {
         let done: ByHand = serde_json::from_str(line).map_err(|e| failed(&e))?;
-        // What was never injected was not done.
+        // Skip faults that were never injected.
         let Some((start, ended)) = times.get(&done.number) else { continue };
         let fault = scenario.fault(&done.fault, "by hand").map_err(|e| failed(&e))?;
         let lasts = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
@@ -46,7 +46,7 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
 
 type Times = BTreeMap<u64, (Time, Option<Time>)>;
 
-/// When each fault began and ended, when the cluster served, and when something happened last.
+/// Returns each fault's start and end, the start of the main phase, and the time of the last event before recovery.
 fn times(history: &Path) -> Result<(Times, Time, Time), Failure> {
     let failed = |e| Failure::infrastructure(&format!("can't read {}", history.display()), e);
     let mut file = File::open(history).map_err(failed)?;

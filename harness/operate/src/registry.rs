@@ -1,5 +1,4 @@
-//! This user's clusters, by name. Each has a file that says where it is, and a socket beside it, in a directory
-//! that nobody else can enter.
+//! The registry of this user's clusters. Each cluster has a JSON file and a control socket in a private directory.
 
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::os::unix::net::UnixStream;
@@ -16,21 +15,21 @@ use serde::{Deserialize, Serialize};
 use crate::journal::Journal;
 use crate::protocol::Wanted;
 
-/// A cluster that is kept, or was until its keeper was killed.
+/// A registered long-running cluster. The entry remains if its daemon is killed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Kept {
     /// The cluster's name, unique for this user.
     pub name: String,
-    /// The scenario that it was made of.
+    /// The name of the cluster's scenario.
     pub scenario: String,
-    /// Its run directory, whose name need not be a text.
+    /// The run directory. The path need not be UTF-8.
     #[serde(with = "path")]
     pub directory: PathBuf,
-    /// Who keeps it, as [`Identity`] writes it.
+    /// The daemon process, as a formatted [`Identity`].
     pub keeper: String,
 }
 
-/// Paths as their bytes.
+/// Serializes paths as bytes.
 mod path {
     use std::ffi::OsString;
     use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -47,10 +46,10 @@ mod path {
     }
 }
 
-/// The name of the cluster that is meant if no other is.
+/// The file that holds the name of the default cluster.
 const CHOSEN: &str = "chosen";
 
-/// A name that is one step of a path.
+/// Validates a cluster name, which must be usable as a path component.
 pub fn name(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if text.is_empty() || text.len() > 40 || !text.chars().all(plain) {
@@ -65,7 +64,7 @@ fn folder() -> Result<PathBuf, Failure> {
 }
 
 impl Kept {
-    /// Everything that is known, by name.
+    /// All registered clusters, sorted by name.
     pub fn all() -> Result<Vec<Kept>, Failure> {
         let folder = folder()?;
         let files = std::fs::read_dir(&folder).map_err(|e| Failure::infrastructure("clusters can't be listed", e))?;
@@ -77,19 +76,19 @@ impl Kept {
         Ok(all)
     }
 
-    /// The one of a name, whether or not it is up.
+    /// The cluster with this name, whether or not it is running.
     pub fn named(name: &str) -> Result<Option<Kept>, Failure> {
         Ok(Kept::all()?.into_iter().find(|kept| kept.name == name))
     }
 
-    /// The one that is meant: by its name, by the context, or because there is no other. It is up.
+    /// Selects a cluster by `name`, else by the current context, else as the only one. Fails unless it is running.
     pub fn meant(name: Option<&str>) -> Result<Kept, Failure> {
         let mut all = Kept::all()?;
         let asked = name.map(str::to_owned).or_else(chosen);
         let found = match &asked {
             Some(name) => all.into_iter().find(|kept| kept.name == *name),
             None => {
-                // If the only one is not up, it is told what became of it.
+                // Keep a sole stopped cluster, so that the error can say why it stopped.
                 if all.len() > 1 {
                     all.retain(Kept::is_up);
                 }
@@ -115,7 +114,7 @@ impl Kept {
         }
     }
 
-    /// The run that it is.
+    /// The cluster's run directory.
     pub fn run(&self) -> Result<RunDir, Failure> {
         let failed = |e| Failure::infrastructure(&format!("can't open {}", self.directory.display()), e);
         RunDir::open(&self.directory).map_err(failed)
@@ -125,32 +124,32 @@ impl Kept {
         Ok(folder()?.join(&self.name).with_extension(extension))
     }
 
-    /// Where it listens.
+    /// The path of the control socket.
     pub(crate) fn socket(&self) -> Result<PathBuf, Failure> {
         self.path("sock")
     }
 
-    /// What its keeper said, if nobody looked on.
+    /// The path of the background daemon's log.
     pub(crate) fn log(&self) -> Result<PathBuf, Failure> {
         self.path("log")
     }
 
-    /// Whether somebody keeps it.
+    /// Whether the daemon is alive.
     pub fn is_up(&self) -> bool {
         self.keeper.parse::<Identity>().is_ok_and(|keeper| keeper.life().is_ok_and(|life| life == Life::Alive))
     }
 
-    /// Whether its run was carried out: only then is it written down how it ended.
+    /// Whether the run completed. Only a completed run writes its summary file.
     pub fn came_to_its_end(&self) -> bool {
         self.run().is_ok_and(|run| run.ended().is_file())
     }
 
-    /// How it was judged, if it was: also a run that was not carried out is.
+    /// The stored results, if any. An aborted run is checked too.
     pub(crate) fn results(&self) -> Option<Results> {
         check::stored(&self.run().ok()?)
     }
 
-    /// What became of it, if it is not up.
+    /// Explains why a cluster is no longer running.
     pub fn fate(&self) -> String {
         let what = match (self.came_to_its_end(), self.results().is_some()) {
             (true, _) => "it has ended; its run is in",
@@ -160,7 +159,7 @@ impl Kept {
         format!("{what} {}", self.directory.display())
     }
 
-    /// Puts it on the list, in one step.
+    /// Registers the cluster atomically.
     pub(crate) fn note(&self) -> Result<(), Failure> {
         let (half, path) = (self.path("half")?, self.path("json")?);
         let text = serde_json::to_string(self).map_err(|e| Failure::infrastructure("the cluster can't be noted", e))?;
@@ -168,7 +167,7 @@ impl Kept {
         written.map_err(|e| Failure::infrastructure("the cluster can't be put on the list", e))
     }
 
-    /// Takes it off the list. That it isn't there is no error.
+    /// Unregisters the cluster. Succeeds if it is not registered.
     pub(crate) fn forget(&self) -> Result<(), Failure> {
         for extension in ["json", "sock", "log"] {
             match std::fs::remove_file(self.path(extension)?) {
@@ -181,7 +180,7 @@ impl Kept {
         Ok(())
     }
 
-    /// Wants something of it, and waits for the answer.
+    /// Sends a request and waits for the reply.
     pub fn want<T: DeserializeOwned>(&self, wanted: &Wanted) -> Result<T, Failure> {
         let lost = |e: &dyn std::fmt::Display| match self.is_up() {
             true => Failure::Infrastructure(format!("{} does not answer: {e}", self.name)),
@@ -196,7 +195,7 @@ impl Kept {
         answer.map_err(Failure::Usage)
     }
 
-    /// Waits until it is not kept any more.
+    /// Waits for the daemon to exit. Returns false on timeout.
     pub(crate) fn gone(&self, within: Duration) -> bool {
         let began = Instant::now();
         while self.is_up() {
@@ -209,13 +208,13 @@ impl Kept {
     }
 }
 
-/// The context: that of the environment, else the one that was chosen.
+/// The default cluster's name: `DURESS_CONTEXT`, or else the stored context.
 pub fn chosen() -> Option<String> {
     let given = std::env::var("DURESS_CONTEXT").ok().filter(|name| !name.is_empty());
     given.or_else(|| std::fs::read_to_string(folder().ok()?.join(CHOSEN)).ok()).filter(|name| !name.is_empty())
 }
 
-/// Whoever was chosen is gone: nobody is, then.
+/// Clears the stored context if it names this cluster.
 pub(crate) fn choose_no_more(name: &str) -> Result<(), Failure> {
     match std::fs::read_to_string(folder()?.join(CHOSEN)) {
         Ok(chosen) if chosen == name => choose(""),
@@ -223,7 +222,7 @@ pub(crate) fn choose_no_more(name: &str) -> Result<(), Failure> {
     }
 }
 
-/// Chooses a context, or none.
+/// Stores the context. An empty name clears it.
 pub fn choose(name: &str) -> Result<(), Failure> {
     std::fs::write(folder()?.join(CHOSEN), name).map_err(|e| Failure::infrastructure("that can't be kept", e))
 }

@@ -1,4 +1,4 @@
-//! The cluster's own side: takes in what is wanted of it, and has the run do it.
+//! The server side of the control protocol: accepts requests and forwards them to the run.
 
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::protocol::Wanted;
 use crate::recording::ByHand;
 
-/// No line is longer, in bytes.
+/// Maximum number of bytes read from one connection.
 const LONGEST: u64 = 1 << 20;
 
 /// Serves the control protocol on `socket` for a run that is about to start, and returns the run's control channel.
@@ -42,7 +42,7 @@ pub fn attach(
     Ok(to)
 }
 
-/// Whoever listens for a run.
+/// The control server of one run.
 struct Listener {
     /// The plugins.
     engine: Engine,
@@ -50,13 +50,13 @@ struct Listener {
     scenario: Scenario,
     /// The run's control channel.
     to: mpsc::Sender<Wish>,
-    /// Whether the workload's answers have shown a violation.
+    /// Whether the online checker has found a violation.
     violated: Arc<AtomicBool>,
-    /// Where it is written what was done by hand.
+    /// The file in which manual faults are recorded.
     notes: PathBuf,
 }
 
-/// Looks on for as long as the cluster is kept: a violation is told, and ends nothing.
+/// Wraps an online checker so that a violation sets `violated` and does not end the run.
 fn onlooker(mut looks: Onlooker, violated: Arc<AtomicBool>) -> Onlooker {
     Box::new(move |event| {
         if !violated.load(Ordering::Relaxed) && looks(event) {
@@ -67,13 +67,13 @@ fn onlooker(mut looks: Onlooker, violated: Arc<AtomicBool>) -> Onlooker {
 }
 
 impl Listener {
-    /// Takes in whoever comes, until the run is over.
+    /// Accepts connections until the run ends.
     async fn listen(self, socket: UnixListener) {
         let this = Arc::new(self);
         while let Ok((stream, _)) = socket.accept().await {
             let this = this.clone();
             tokio::spawn(async move {
-                // Whoever goes away has lost interest.
+                // A disconnected client needs no reply.
                 let _ = this.serve(stream).await;
             });
         }
@@ -84,7 +84,8 @@ impl Listener {
         let mut lines = BufReader::new(tokio::io::AsyncReadExt::take(read, LONGEST)).lines();
         while let Some(line) = lines.next_line().await? {
             let answer = match serde_json::from_str(&line) {
-                // A program ends with who waits for it. Whatever else was begun comes to its end, and on record.
+                // A program is stopped when its client disconnects. All other requests run to completion and are
+                // recorded.
                 Ok(wanted @ Wanted::Execute { .. }) => tokio::select! {
                     answer = self.answer(wanted) => answer,
                     _ = lines.next_line() => return Ok(()),
@@ -98,7 +99,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Has the run do something, and waits until it has.
+    /// Sends a command to the run and waits for the reply.
     async fn wish<T>(&self, wish: impl FnOnce(oneshot::Sender<T>) -> Wish) -> Result<T, String> {
         let (answer, answered) = oneshot::channel();
         let over = || "the cluster is going down".to_owned();
@@ -127,7 +128,7 @@ impl Listener {
             Wanted::Execute { host, command } => {
                 let command = command.into_iter().map(Into::into).collect();
                 let (status, log) = self.wish(|answer| Wish::Execute { host, command, answer }).await??;
-                // Paths need not be texts.
+                // Paths need not be UTF-8.
                 json!((status, log.as_os_str().as_bytes()))
             }
             Wanted::End => {

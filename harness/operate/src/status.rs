@@ -2,13 +2,13 @@
 
 use duress_run::{Look, NodeLook};
 
-/// Operations per second between two looks.
+/// Operations per second between two status snapshots.
 pub fn rate(before: &Look, now: &Look) -> f64 {
     let all = |look: &Look| (look.ok + look.fail + look.info) as f64;
     (all(now) - all(before)) / (now.seconds - before.seconds).max(0.001)
 }
 
-/// A node's cells.
+/// A node's row in the status table.
 pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
     let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
@@ -37,5 +37,5 @@ pub fn cells(node: &NodeLook, wide: bool) -> Vec<String> {
     cells
 }
 
-/// The headings of those.
+/// The column headings for [`cells`].
 pub const HEADINGS: [&str; 9] = ["node", "process", "role", "term", "behind", "clock", "links", "index", "address"];

@@ -20,7 +20,7 @@ impl Tail {
         Ok(Tail { file: File::open(path).map_err(failed)?, rest: Vec::new() })
     }
 
-    /// Appends whole lines that are new.
+    /// Appends the complete lines written since the last call.
     pub fn read_on(&mut self, to: &mut Vec<u8>) -> Result<(), Failure> {
         let mut new = std::mem::take(&mut self.rest);
         self.file.read_to_end(&mut new).map_err(|e| Failure::infrastructure("can't read on", e))?;

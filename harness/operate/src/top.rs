@@ -1,4 +1,4 @@
-//! `duress top`: a kept cluster on one screen, all the time, with keys to harm and heal it.
+//! `duress top`: a live view of a long-running cluster, with keys to inject and heal faults.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -20,11 +20,11 @@ use crate::protocol::{Standing, Wanted};
 use crate::registry::Kept;
 use crate::status::{HEADINGS, cells, rate};
 
-/// How often the cluster is looked at.
+/// The interval between status requests.
 const EVERY: Duration = Duration::from_secs(1);
-/// What is done from here is healed after so long.
+/// Faults injected from this screen heal after this time.
 const LASTS: Duration = Duration::from_secs(30);
-/// So many seconds are remembered; no terminal is wider.
+/// The number of samples kept for the charts, which exceeds any terminal's width.
 const MEMORY: usize = 500;
 
 const KEYS: &str = "↑↓ node  c crash  z pause  p cut off  j clock  f more  h heal  l load  q quit";
@@ -47,9 +47,9 @@ struct Screen {
     node: TableState,
     /// The menu of all faults, while it is open.
     menu: Option<ListState>,
-    /// What came of the last key.
+    /// The result of the last key command.
     said: String,
-    /// What is being waited for.
+    /// Receives the result of the request in flight.
     doing: Option<std::sync::mpsc::Receiver<String>>,
 }
 
@@ -73,7 +73,7 @@ impl Screen {
                 self.look()?;
             }
             terminal.draw(|frame| self.draw(frame)).map_err(failed)?;
-            // What is under way is told when it is done, not a second later.
+            // Poll faster while a request is in flight, to show its result promptly.
             let wait = next.saturating_duration_since(Instant::now());
             let wait = if self.doing.is_some() { wait.min(Duration::from_millis(100)) } else { wait };
             if event::poll(wait).map_err(failed)?
@@ -106,7 +106,7 @@ impl Screen {
         Ok(())
     }
 
-    /// Whether to go on.
+    /// Handles a key press. Returns false to quit.
     fn press(&mut self, key: KeyCode) -> bool {
         if let Some(menu) = &mut self.menu {
             match key {
@@ -152,7 +152,7 @@ impl Screen {
         true
     }
 
-    /// Does what is typical of a kind of fault to the chosen node; to its links, if it is one of links.
+    /// Injects a typical fault of this kind on the selected node or its links.
     fn harm(&mut self, kind: Kind) {
         let nodes = self.now.as_ref().map(|now| &now.look.nodes[..]).unwrap_or_default();
         let Some(node) = self.node.selected().and_then(|at| nodes.get(at)) else { return };
@@ -165,7 +165,7 @@ impl Screen {
         });
     }
 
-    /// Wants something of the cluster, and doesn't wait for it.
+    /// Sends a request in the background. `render` turns the reply into the status message.
     fn want<T: serde::de::DeserializeOwned>(
         &mut self,
         wanted: Wanted,

@@ -1,7 +1,7 @@
-//! `duress suite --bisect`: the commit that broke a suite.
+//! `duress suite --bisect`: finds the commit that broke a suite.
 //!
-//! Each commit is tried in a work tree of its own, so that the user's stays as it is. The suite and its scenarios
-//! are today's; everything else, and so what they test, is the commit's.
+//! Commits are tested in a separate worktree, so the user's is untouched. The suite and its scenarios come from the
+//! user's worktree; everything else, including the system under test, comes from the commit.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -47,7 +47,7 @@ pub struct Bisection {
     pub tried: Vec<Tried>,
 }
 
-/// What came of the suite in a commit.
+/// The suite's result at one commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -56,11 +56,11 @@ pub enum Came {
     Good,
     /// An entry had an unexpected result.
     Bad,
-    /// It can't be built, or it can't be told.
+    /// The build failed, or the result was inconclusive.
     Skipped,
 }
 
-/// A commit that was tried.
+/// A tested commit.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Tried {
@@ -110,7 +110,7 @@ pub fn bisect(
     let mut goods = vec![good.clone()];
     let mut skipped = BTreeSet::new();
     let unsure = loop {
-        // Those between, the one that halves them first.
+        // The remaining candidates, best midpoint first.
         let mut between = vec!["rev-list".to_owned(), "--bisect-all".into(), bad.clone()];
         between.extend(goods.iter().map(|good| format!("^{good}")));
         let between = git(&root, &between.iter().map(String::as_str).collect::<Vec<_>>())?;
@@ -127,7 +127,7 @@ pub fn bisect(
     Ok(Bisection { good, bad, subject: subject?, date: date?, unsure, tried })
 }
 
-/// Asks git something about a repository.
+/// Runs git in `folder` and returns its output.
 fn git(folder: &Path, words: &[&str]) -> Result<String, Failure> {
     let asked = Command::new("git").arg("-C").arg(folder).args(words).stdin(Stdio::null()).output();
     let answer = asked.map_err(|e| Failure::infrastructure("can't ask git", e))?;
@@ -138,16 +138,16 @@ fn git(folder: &Path, words: &[&str]) -> Result<String, Failure> {
     Ok(String::from_utf8_lossy(&answer.stdout).trim().to_owned())
 }
 
-/// A work tree in which commits are tried. It goes when this does.
+/// The worktree in which commits are tested. Removed on drop.
 struct Bench<'a> {
     engine: &'a Engine,
     options: &'a Options<'a>,
     root: &'a Path,
     tree: PathBuf,
-    /// What is today's in every commit: its place now, and that in the tree.
+    /// The source and destination of each file that is copied over every checkout.
     kept: Vec<(PathBuf, PathBuf)>,
     log: PathBuf,
-    /// Where runs go.
+    /// The directory for stored runs.
     out: PathBuf,
     stop: Arc<AtomicBool>,
     running: Arc<Running>,
@@ -205,7 +205,7 @@ impl<'a> Bench<'a> {
         Ok(output(command.current_dir(&self.tree).stdin(Stdio::null()), &self.running)?.status.success())
     }
 
-    /// What the suite says of the tree.
+    /// Runs the suite in the worktree, and returns the result with its reason.
     fn judge(&self) -> std::io::Result<(Came, String)> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("suite").arg(&self.kept[0].1).arg("--json").arg("--out").arg(&self.out);

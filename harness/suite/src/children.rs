@@ -11,10 +11,10 @@ use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{getpid, getppid};
 
-/// Processes under way, so that they can be asked to end.
+/// The running children, tracked so that they can be interrupted.
 pub(crate) type Running = Mutex<Vec<nix::unistd::Pid>>;
 
-/// Carries a command out, as one of those that can be asked to end.
+/// Runs a command to completion, tracking it in `running`.
 pub(crate) fn output(command: &mut Command, running: &Running) -> std::io::Result<Output> {
     die_with_this_thread(command);
     let child = command.spawn()?;
@@ -42,7 +42,7 @@ fn die_with_this_thread(command: &mut Command) {
     }
 }
 
-/// Ctrl-C ends the runs that are under way, properly, and begins no other.
+/// On Ctrl-C, stops the active runs gracefully and prevents new ones from starting.
 pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<Running>) -> Result<(), Failure> {
     let (stop, running) = (stop.clone(), running.clone());
     signals::watch(move |_| {

@@ -11,17 +11,17 @@ use duress_engine::script::{Line, Script, ending};
 use duress_engine::{Engine, Failure, Judged, RunDir, SIM, assemble, check, files, real, simulation};
 use duress_hunt::Case;
 
-/// What came of a script in one world.
+/// The result of a script on one backend or in the simulator.
 pub struct Played {
     /// The name of the backend or the simulator.
     pub world: &'static str,
     /// The run directory.
     pub directory: PathBuf,
-    /// For each line, how it ended the last time; `None` if it never began or never ended.
+    /// The last completion of each script line. `None` if its operation was never invoked or never completed.
     endings: Vec<Option<Completion>>,
     /// The checkers that found the run invalid.
     broken: Vec<String>,
-    /// Faults that did not do what they should.
+    /// Descriptions of the faults that could not be verified.
     unproven: Vec<String>,
 }
 
@@ -52,7 +52,7 @@ pub fn in_reality(
     out: &Path,
 ) -> Result<Played, Failure> {
     let directory = directory(engine, file, script, out, backend.name())?;
-    // The harness inside the sandbox reads it again.
+    // The controller inside the sandbox reads the script from this copy.
     files::write(&directory.script(), &files::read(file)?)?;
     let judged = real::carry_out(engine, backend, &directory, &script.scenario, real::How::QUIET, |_| {})?;
     if judged.interrupted {
@@ -75,8 +75,7 @@ fn played(world: &'static str, script: &Script, directory: &RunDir, events: &[Ev
     }
 }
 
-/// For each line, how it ended. A line is known by its client host and node, and by its place
-/// among that process's operations.
+/// The last completion of each script line. Operations are matched to lines by client host, node and order.
 fn endings(script: &Script, events: &[Event]) -> Vec<Option<Completion>> {
     let mut endings = vec![None; script.lines.len()];
     let hosts = (script.scenario.client_names(), script.scenario.node_names());
@@ -119,7 +118,7 @@ fn unproven(events: &[Event]) -> Vec<String> {
         .collect()
 }
 
-/// What is not as expected, and where the worlds differ though there is one expectation only.
+/// Describes each unmet expectation, and each line with a single expected result on which the two runs differ.
 pub fn wrong(script: &Script, played: &[Played]) -> Vec<String> {
     let mut wrong = Vec::new();
     let ended = |completion: &Option<Completion>| completion.as_ref().map_or_else(|| "never ended".into(), ending);
@@ -139,7 +138,7 @@ pub fn wrong(script: &Script, played: &[Played]) -> Vec<String> {
         }
     }
     for world in played {
-        // `split-brain?` may be found or not.
+        // A trailing `?`, as in `split-brain?`, marks a violation as optional.
         let may = |name: &String| script.broken.iter().any(|one| one.strip_suffix('?') == Some(name));
         let mut expected: Vec<String> = script.broken.iter().filter(|name| !name.ends_with('?')).cloned().collect();
         let mut broken: Vec<String> = world.broken.iter().filter(|name| !may(name)).cloned().collect();
@@ -154,9 +153,9 @@ pub fn wrong(script: &Script, played: &[Played]) -> Vec<String> {
     wrong
 }
 
-/// Whether two endings are the same, whoever answered and for whatever reason: of several attempts
-/// the last one gives the reason, and which one that is may be a matter of microseconds. Tokens are
-/// any that grow.
+/// Whether two completions have the same outcome and result. The replying node and the error are ignored: they come
+/// from the last attempt, which can depend on microseconds of timing. Fencing tokens are ignored too, since they only
+/// need to increase.
 fn alike(one: &Completion, other: &Completion) -> bool {
     let given = |completion: &Completion| match &completion.op.f {
         Function::Acquire => Value::Nil,

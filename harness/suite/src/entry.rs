@@ -1,4 +1,4 @@
-//! One entry of a suite: a process of this program, and what it says.
+//! Runs one suite entry in a child process and evaluates its output.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -15,46 +15,46 @@ use serde_json::Value;
 use crate::children::{Running, output};
 use crate::file::{Entry, Expect};
 
-/// What came of an entry. This is what a suite that is resumed knows of it.
+/// The result of a suite entry. It is journaled, so that the suite can resume.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Done {
     /// The entry's name.
     pub name: String,
-    /// What came of the run itself: `ok`, `bug`, `unavailable`, `inconclusive` or `infrastructure`.
+    /// The outcome of the run itself: `ok`, `bug`, `unavailable`, `inconclusive` or `infrastructure`.
     pub outcome: String,
-    /// Whether that is what was expected; `unknown` if it can't be told.
+    /// Whether the outcome met the expectation; `unknown` if that cannot be determined.
     pub verdict: Verdict,
-    /// Which kind of not as expected.
+    /// The failure class, if the expectation was not met.
     pub class: Option<Class>,
-    /// That in a sentence.
+    /// A one-sentence summary.
     pub words: String,
-    /// How often it was tried: more than once only if the infrastructure failed.
+    /// The number of attempts. Only infrastructure failures are retried.
     pub tries: u32,
     /// The wall time of all attempts.
     pub seconds: f64,
     /// The seed of the run or hunt.
     pub seed: Option<u64>,
-    /// Which judges found a broken promise.
+    /// The checkers that found a violation.
     pub broken: Vec<String>,
     /// The counterexample, one step per line.
     pub story: Vec<String>,
     /// The command that repeats the run.
     pub again: String,
-    /// The page of the run.
+    /// The path of the run's HTML report.
     pub report: Option<PathBuf>,
 }
 
-/// What the process of an entry said.
+/// The output of an entry's child process.
 struct Said {
     results: Value,
     error: String,
     failed: bool,
-    /// It was ended before there was a verdict.
+    /// Whether the child was interrupted before it had a verdict.
     interrupted: bool,
 }
 
-/// Carries an entry out, and again as long as the infrastructure fails and there are retries.
+/// Runs an entry, retrying up to `retries` times after infrastructure failures.
 pub(crate) fn carry_out(entry: &Entry, out: &Path, retries: u32, running: &Running, stop: &dyn Fn() -> bool) -> Done {
     let began = Instant::now();
     let mut tries = 0;
@@ -93,7 +93,7 @@ fn run(entry: &Entry, out: &Path, running: &Running) -> Said {
     if let (Some(_), Some(time)) = (&entry.hunt, &entry.time) {
         command.args(["--set", &format!("time={time}")]);
     }
-    // What is annotated is the suite's result, not that of each run.
+    // Only the suite emits GitHub annotations, not its individual runs.
     command.env_remove("GITHUB_ACTIONS").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     match output(&mut command, running) {
         Err(error) => broken(format!("can't have a process: {error}")),
@@ -109,7 +109,7 @@ fn run(entry: &Entry, out: &Path, running: &Running) -> Said {
     }
 }
 
-/// Whether it is what was expected.
+/// Compares a child's output with the entry's expectation.
 fn judge(entry: &Entry, said: &Said) -> Done {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let list = |value: &Value| value.as_array().into_iter().flatten().filter_map(text).collect::<Vec<String>>();
@@ -166,7 +166,7 @@ fn judge(entry: &Entry, said: &Said) -> Done {
     done
 }
 
-/// What an outcome is worth where something was expected.
+/// Maps a run's verdict to the entry's verdict, class and summary, given the expectation.
 fn expected(
     expect: &Expect,
     verdict: Verdict,
@@ -201,13 +201,13 @@ fn expected(
     }
 }
 
-/// `2027-01-31`.
+/// The current UTC date, such as `2027-01-31`.
 pub(crate) fn today() -> String {
     humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string().chars().take(10).collect()
 }
 
 impl Done {
-    /// The entry for other programs.
+    /// Describes the entry for CI reports.
     pub(crate) fn told(&self, entry: &Entry) -> Told {
         let promise = Promise {
             name: "as expected".into(),

@@ -1,4 +1,4 @@
-//! A suite's file: scenarios, and what must come of each.
+//! The suite file: a list of scenarios with their expected results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,32 +8,32 @@ use duress_scenario::{Override, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
 
-/// No suite has more entries.
+/// Maximum number of entries in a suite.
 const MOST: usize = 10_000;
 
-/// What is to be run.
+/// A parsed suite.
 #[derive(Debug)]
 pub struct Suite {
     /// The suite's name, by default that of its file.
     pub name: String,
-    /// How often an entry that the infrastructure failed is tried again.
+    /// The number of retries after an infrastructure failure.
     pub(crate) retries: u32,
     pub(crate) entries: Vec<Entry>,
 }
 
-/// One scenario, and what must come of it.
+/// A scenario with its expected result.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
-    /// Its name in the suite, which no other has.
+    /// The entry's name, unique within the suite.
     pub(crate) name: String,
     pub(crate) scenario: PathBuf,
     pub(crate) expect: Expect,
-    /// `local` or `sim`; the default if it isn't said.
+    /// The backend or simulator, such as `local` or `sim`. `None` selects the default.
     pub(crate) world: Option<String>,
-    /// For how long to hunt; otherwise one run is made.
+    /// The duration of a hunt. `None` means a single run.
     pub(crate) hunt: Option<String>,
     pub(crate) seed: Option<u64>,
-    /// For how long clients work.
+    /// The duration of the workload.
     pub(crate) time: Option<String>,
     pub(crate) set: Vec<String>,
 }
@@ -62,17 +62,17 @@ impl Entry {
     }
 }
 
-/// What can be found wrong besides.
+/// Properties that can be violated in addition to those of the scenario's checkers.
 const OTHERS: [&str; 5] = ["log-patterns", "unavailable", "convergence", "panic", "limit"];
 
-/// What must come of an entry.
+/// The expected result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expect {
-    /// No promise is broken.
+    /// No violation.
     Valid,
-    /// This judge finds one broken; any, if none is named.
+    /// A violation found by the named checker, or by any checker if `None`.
     Invalid(Option<String>),
-    /// It may be broken until this day, because of this issue.
+    /// A known issue: violations are tolerated until the given date.
     Known { issue: String, until: String },
 }
 
@@ -99,7 +99,7 @@ struct RawEntry {
     set: BTreeMap<String, Value>,
 }
 
-/// Reads a suite. Its scenarios are named as the suite's folder sees them.
+/// Reads a suite. Scenario paths are relative to the suite's folder.
 pub fn read(file: &Path) -> Result<Suite, Failure> {
     let bytes = files::read(file)?;
     let wrong = |what: String| Failure::Usage(format!("{}: {what}", file.display()));
@@ -145,7 +145,7 @@ fn plain(value: &Value) -> Result<String, String> {
     }
 }
 
-/// `valid`, `invalid`, `invalid: JUDGE`, or `known: ISSUE until YYYY-MM-DD`.
+/// Parses `valid`, `invalid`, `invalid: CHECKER`, or `known: ISSUE until YYYY-MM-DD`.
 fn expect(value: &Value) -> Result<Expect, String> {
     const FORMS: &str = "`expect` is valid, invalid, {invalid: JUDGE} or {known: ISSUE until YYYY-MM-DD}";
     let (word, more) = match value {
@@ -173,7 +173,7 @@ fn expect(value: &Value) -> Result<Expect, String> {
     }
 }
 
-/// One part of several, by a hash of the entries' names: `hash:2/5` is the second of five.
+/// A shard of a suite, selected by a hash of the entry names: `hash:2/5` is the second of five.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
     part: u64,
@@ -194,7 +194,7 @@ impl std::str::FromStr for Partition {
 }
 
 impl Partition {
-    /// Whether an entry is in this part. It is in exactly one.
+    /// Whether an entry is in this shard. Every entry is in exactly one.
     pub(crate) fn has(self, name: &str) -> bool {
         duress_core::seed::Seed(0).derive(name).0 % self.of == self.part - 1
     }

@@ -120,7 +120,7 @@ pub fn run(
     Ok(Outcome { suite, entries: done, verdict, class, directory })
 }
 
-/// Entries on their way.
+/// The state shared by a suite's worker threads.
 struct Work<'a> {
     engine: &'a Engine,
     options: &'a Options,
@@ -185,7 +185,7 @@ impl Work<'_> {
         }
     }
 
-    /// Ends what is under way when time is over.
+    /// Interrupts the running entries when the time limit is reached.
     fn watch(&self, over: &AtomicBool) {
         while !over.load(Ordering::SeqCst) {
             if self.is_late() && !self.stop.swap(true, Ordering::SeqCst) {
@@ -199,7 +199,7 @@ impl Work<'_> {
         self.options.time.is_some_and(|time| self.began.elapsed() >= time)
     }
 
-    /// Waits for memory, unless nobody is there who could give any back.
+    /// Waits for enough free memory, as long as other entries are running that could release some.
     fn wait_for_memory(&self) {
         let others = || !self.running.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
         while self.options.memory.is_some_and(|asked| available().is_some_and(|free| free < asked)) && others() {
@@ -227,7 +227,7 @@ impl Work<'_> {
     }
 }
 
-/// Memory that can be had without swapping, in bytes: proc(5).
+/// The memory available without swapping, in bytes. See proc(5).
 fn available() -> Option<u64> {
     // procfs-core's parser fails if any of many unrelated fields is missing, as in some sandboxes.
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;

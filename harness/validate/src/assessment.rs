@@ -11,7 +11,7 @@ use crate::service_levels::{Level, Measured};
 use crate::trial::{Came, Trial, Trials};
 use crate::{environment, service_levels};
 
-/// So long every state of a tiny cluster is looked for.
+/// The time budget for model checking a small cluster.
 const PROOF: Duration = Duration::from_secs(4);
 
 /// The verdict on a configuration, with its evidence.
@@ -63,14 +63,14 @@ pub fn assess(
     let proof = model_check::tiny(&trials.engine, scenario, PROOF);
     let levels = service_levels::measure(&trials.engine, scenario, levels, needs);
     let came = tried.iter().map(Trial::came).max().unwrap_or(Came::Unknown);
-    // What is known to be broken counts more than what isn't known.
+    // A missed service level takes precedence over an unmeasured one.
     let came = match levels.iter().map(|level| level.kept).min_by_key(|kept| (*kept != Some(false), kept.is_some())) {
         Some(Some(false)) => Came::Unsafe,
         Some(None) => came.max(Came::Unknown),
         _ => came,
     };
     let came = if proof.as_ref().is_some_and(|proof| proof.broken) { Came::Unsafe } else { came };
-    // What breaks by a rule breaks, whether or not it was seen.
+    // A static rule makes a configuration unsafe even if no run showed a violation.
     let by_rule = rules.iter().find(|rule| rule.breaks).map(|rule| rule.what);
     let came = if by_rule.is_some() { Came::Unsafe } else { came };
     let runs: u64 = tried.iter().map(|trial| trial.hunted.runs).sum();

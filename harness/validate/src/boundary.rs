@@ -1,11 +1,11 @@
-//! The value of one key at which a configuration stops being safe, or begins to be.
+//! Finds the value of one key at which a configuration changes between safe and unsafe.
 
 use duress_engine::Failure;
 use duress_scenario::{Scenario, format_duration};
 
 use crate::trial::{Came, LoadVariant, Trial, Trials};
 
-/// Looks for it until the range is this much narrower.
+/// The search stops once the range has shrunk by this factor.
 const NARROW: i128 = 64;
 
 /// A range of whole numbers, or of durations in nanoseconds.
@@ -33,7 +33,7 @@ impl Range {
         }
     }
 
-    /// Values that are told apart.
+    /// The resolution of the search.
     fn step(self) -> i128 {
         let step = ((self.to - self.from).abs() / NARROW).max(1);
         // Whole milliseconds read well, and nothing here depends on less.

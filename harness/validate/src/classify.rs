@@ -1,7 +1,7 @@
 //! Measures where a configuration stands in CAP and PACELC.
 //!
 //! S. Gilbert and N. Lynch, "Brewer's conjecture and the feasibility of consistent, available, partition-tolerant
-//! web services" (2002): available is a service in which every node that has not failed answers. D. Abadi,
+//! web services" (2002): a service is available if every non-failing node responds. D. Abadi,
 //! "Consistency tradeoffs in modern distributed database system design" (2012): if there is a partition, availability
 //! or consistency; else latency or consistency.
 
@@ -17,11 +17,11 @@ use duress_sim::{Latency, SimRun};
 
 use crate::metrics::{Figures, answered, mean};
 
-/// The partition lasts from here to there; long enough for everybody to notice.
+/// The start and end of the partition, long enough for every node to detect it.
 const CUT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(14));
-/// How long a message takes where links are slow.
+/// The mean one-way latency of slow links.
 const SLOW: Duration = Duration::from_millis(20);
-/// So many runs each.
+/// The number of runs in each experiment.
 pub const RUNS: u64 = 12;
 
 /// Measurements under a partition and over slow links.
@@ -63,7 +63,7 @@ pub fn classify(engine: &Engine, file: Option<&Path>, options: &Options) -> Resu
     assemble::can_be_simulated(engine, &split)?;
     let whole = with(&["clients=4", "time=6s", "faults=none"])?;
 
-    // Who is served once everybody had the time to notice the cut?
+    // Measure availability after every node has had time to detect the partition.
     let notice = split.target.facts().notice;
     let noticed = Time::from(CUT.0 + (notice * 6).max(Duration::from_secs(4)));
     let share = |[served, not]: [u64; 2]| served as f64 / (served + not).max(1) as f64;
@@ -76,7 +76,7 @@ pub fn classify(engine: &Engine, file: Option<&Path>, options: &Options) -> Resu
         |run, judged| {
             torn += u64::from(!judged.violations.is_empty());
             let hosts = answered(run, noticed, Time::from(CUT.1 - Duration::from_secs(1)));
-            // Whoever still waits for what it asked before has begun nothing, and was not served.
+            // A host that is still blocked on earlier requests invokes nothing, and counts as not served.
             let of = |name: &str| {
                 hosts.iter().find(|(host, ..)| host == name).map_or((0.0, 0.0), |one| (share(one.1), share(one.2)))
             };
@@ -88,7 +88,7 @@ pub fn classify(engine: &Engine, file: Option<&Path>, options: &Options) -> Resu
     let (reads, changes): (Vec<f64>, Vec<f64>) = worst.into_iter().unzip();
     let (reads, changes) = (mean(&reads).0, mean(&changes).0);
 
-    // What do links cost where nothing is cut?
+    // Measure the cost of slow links without a partition.
     let (mut stale, mut figures) = (0, Vec::new());
     let slow = |case: &mut Case| case.network.latency = Latency::between(SLOW / 2, SLOW * 3 / 2);
     each(engine, &whole, slow, |run, judged| {

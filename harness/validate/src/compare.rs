@@ -34,10 +34,10 @@ pub struct Difference {
     pub bound: f64,
 }
 
-/// What a figure is called, its unit, and how it is taken.
+/// A metric's name, unit and accessor.
 type Row = (&'static str, &'static str, fn(&Figures) -> f64);
 
-/// A run's figures, and whether it broke a promise.
+/// A run's metrics, and whether it had a violation.
 type Seen = (Figures, bool);
 
 /// Simulates each scenario `runs` times. Both must support simulation and have the same seed.
@@ -53,7 +53,7 @@ pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16) -> Compar
     let metrics = rows.map(|(name, unit, of)| {
         let values = |seen: &[Seen]| seen.iter().map(|(figures, _)| of(figures)).collect::<Vec<f64>>();
         let (a, b) = (values(&a), values(&b));
-        // Of the same seeds, so that what chance did to both cancels out.
+        // Pair runs by seed, so that randomness common to both cancels out.
         let apart: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
         let ((a, _), (b, _), (apart, bound)) = (mean(&a), mean(&b), mean(&apart));
         Difference { name, unit, a, b, difference: apart, bound }
@@ -61,7 +61,7 @@ pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16) -> Compar
     Comparison { metrics, violations: [broke(&a), broke(&b)] }
 }
 
-/// Simulates a scenario as it stands, once for each seed.
+/// Simulates a scenario once for each seed.
 fn see(engine: &Engine, scenario: &Scenario, runs: u16) -> Vec<Seen> {
     let base = scenario.seed.unwrap_or_default();
     let one = |simulator: &mut Box<dyn duress_hunt::Simulator>, number: u16| {

@@ -1,4 +1,4 @@
-//! Rules that are no matter of the target alone: what its clients rely on, and what machines and networks do.
+//! Static rules about a target's environment: its clients, machines and network.
 
 use std::thread;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use duress_core::plugin::Rule;
 use duress_scenario::Scenario;
 use nix::time::{ClockId, clock_gettime};
 
-/// Linux repeats a lost packet of TCP after this at the soonest (`TCP_RTO_MIN`).
+/// Linux's minimum TCP retransmission timeout (`TCP_RTO_MIN`).
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 
-/// What holds of a scenario besides what its target says of itself.
+/// The rules that apply to a scenario in addition to the target's own.
 pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
     let facts = scenario.target.facts();
     let unfenced = scenario.workload.kind() == "lock" && !scenario.workload.options.flag("fencing");
@@ -45,8 +45,8 @@ pub(crate) fn rules(scenario: &Scenario) -> Vec<Rule> {
     .collect()
 }
 
-/// By how many parts per million this machine's oscillator is off, as far as its kernel knows: so much it corrects the
-/// rate of the clock that programs read. The least of a few short looks, for each may be disturbed.
+/// This machine's oscillator error in parts per million, estimated from the kernel's rate correction of the monotonic
+/// clock. Takes the minimum of a few short samples, because each may be noisy.
 fn drift() -> f64 {
     const LOOK: Duration = Duration::from_millis(20);
     let read = |clock| clock_gettime(clock).map(Duration::from).unwrap_or_default().as_secs_f64();
@@ -75,7 +75,7 @@ mod tests {
         assert!(breaks("target: paxos").is_empty());
         assert_eq!(breaks("{target: paxos, workload: {kind: lock, fencing: false}}"), [true]);
         assert_eq!(breaks("{target: {kind: paxos, election_timeout: 150ms, heartbeat: 20ms}}"), [false]);
-        // No oscillator is exact to nothing, and none is off by a tenth.
+        // Every oscillator drifts, but none by 10 %.
         assert!(drift() < 100_000.0);
     }
 }

@@ -1,4 +1,4 @@
-//! Every setting of some options: which are safe, which are not, and what each costs.
+//! Tests every combination of some options for safety and cost.
 
 use duress_engine::Failure;
 use duress_engine::simulation::simulator;
@@ -7,7 +7,7 @@ use duress_hunt::Case;
 use crate::metrics::Figures;
 use crate::trial::{LoadVariant, Trial, Trials};
 
-/// No more settings are tried.
+/// Maximum number of combinations.
 const MOST: usize = 400;
 
 /// An option and its values, in order.
@@ -34,11 +34,11 @@ impl Axis {
     }
 }
 
-/// One setting, and what came of it.
+/// One combination of values, with its result.
 pub struct Cell {
     /// The value on each axis.
     pub settings: Vec<String>,
-    /// Why there is no such configuration, or what came of it.
+    /// The trial and its metrics, or the reason that the configuration is invalid.
     pub came: Result<(Trial, Figures), String>,
 }
 
@@ -93,7 +93,7 @@ pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &Trials) -> Result
             Err(Failure::Usage(why)) => Err(why.lines().next().unwrap_or_default().to_owned()),
             Err(other) => return Err(other),
             Ok(scenario) => {
-                // One run with every fault of the scenario says what a setting costs.
+                // One run with all of the scenario's faults measures the cost.
                 let costs = Figures::of(&simulator(&trials.engine).simulate(&Case::of(&scenario)));
                 Ok((trials.try_out(&scenario, &settings.join("-"), false)?, costs))
             }

@@ -1,11 +1,11 @@
-//! What clients experienced in a run, in a few figures, and the same over many runs.
+//! Client-side metrics of a run, and their aggregation over runs.
 
 use duress_checker_api::{Judge, Run, Settings};
 use duress_core::history::{Outcome, Time};
 use duress_health::stats::Stats;
 use duress_sim::SimRun;
 
-/// What one run cost its clients; latencies are medians of what succeeded.
+/// The metrics of one run. Latencies cover successful operations only.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
     /// The median read latency.
@@ -37,14 +37,14 @@ impl Figures {
     }
 }
 
-/// Of each client host, how many reads and changes that it began in a span were answered, and how many were not.
+/// For each client host, the `[served, unserved]` counts of the reads and of the writes invoked in the interval.
 pub(crate) fn answered(simulated: &SimRun, from: Time, to: Time) -> Vec<(String, [u64; 2], [u64; 2])> {
     let Ok(run) = Run::new(&simulated.events, false) else { return Vec::new() };
     let mut hosts: std::collections::BTreeMap<String, ([u64; 2], [u64; 2])> = std::collections::BTreeMap::new();
     for operation in run.operations.iter().filter(|o| o.began() >= from && o.began() < to && !o.op.is_probe()) {
         let Some(client) = &operation.client else { continue };
         let (reads, changes) = hosts.entry(client.host.to_string()).or_default();
-        // A refusal is an answer, and not the service's: nothing came of the operation.
+        // An error reply does not count as served, except for a failed comparison.
         let served = operation.outcome == Outcome::Ok || operation.error_name() == Some("cas-mismatch");
         let counts = if operation.op.f.reads() { reads } else { changes };
         counts[usize::from(!served)] += 1;
@@ -52,7 +52,7 @@ pub(crate) fn answered(simulated: &SimRun, from: Time, to: Time) -> Vec<(String,
     hosts.into_iter().map(|(host, (reads, changes))| (host, reads, changes)).collect()
 }
 
-/// A mean, and how far the true one may be from it at 95 % confidence: 1.96 standard errors.
+/// The mean and the half-width of its 95 % confidence interval (1.96 standard errors).
 pub(crate) fn mean(values: &[f64]) -> (f64, f64) {
     let count = values.len().max(1) as f64;
     let mean = values.iter().sum::<f64>() / count;

@@ -1,5 +1,5 @@
-//! Service levels as promises: `availability >= 99.9%`, `p99 < 300ms`, `recovery < 5s`, measured in simulated runs
-//! under the scenario's faults.
+//! Service-level objectives such as `availability >= 99.9%`, `p99 < 300ms` and `recovery < 5s`, measured in simulated
+//! runs under the scenario's faults.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use duress_hunt::{Case, Simulator};
 use duress_scenario::Scenario;
 use rayon::prelude::*;
 
-/// Something that a service promises in numbers.
+/// A service-level objective.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Level {
     text: String,
@@ -21,18 +21,18 @@ pub struct Level {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum What {
-    /// The share of the time in which it answers, at least.
+    /// The minimum fraction of time in which the service responds.
     Availability(f64),
-    /// So long operations take at most, this many of a hundred.
+    /// An upper bound on a latency percentile.
     Latency { percent: f64, most: Duration },
-    /// So long it takes at most to answer again after a fault was healed.
+    /// An upper bound on the time from a heal to the next successful operation.
     Recovery(Duration),
 }
 
-/// In so many runs is measured.
+/// The number of runs that are measured.
 const RUNS: u16 = 60;
 
-/// What was measured of a level.
+/// The measurement of one service level.
 #[derive(Clone, Debug)]
 pub struct Measured {
     /// The service level as the user wrote it.
@@ -43,7 +43,7 @@ pub struct Measured {
     pub words: String,
 }
 
-/// Reads a level, for the command line.
+/// Parses a service level from the command line.
 pub fn level(text: &str) -> Result<Level, String> {
     let wrong = || "say availability >= 99.9%, p99 < 300ms or recovery < 5s".to_owned();
     let at = text.find(['<', '>', '≥', '≤']).ok_or_else(wrong)?;
@@ -65,25 +65,25 @@ pub fn level(text: &str) -> Result<Level, String> {
     Ok(Level { text: text.to_owned(), what })
 }
 
-/// Reads a share such as `99.95%`, for the command line.
+/// Parses a percentage such as `99.95%` into a fraction.
 pub fn share(text: &str) -> Result<f64, String> {
     let percent: Option<f64> = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
     let percent = percent.filter(|percent| *percent > 0.0 && *percent <= 100.0);
     percent.map(|percent| percent / 100.0).ok_or_else(|| format!("{text}: say a share such as 99.9%"))
 }
 
-/// What one run tells of levels.
+/// The measurements from one run.
 #[derive(Clone, Debug, Default)]
 struct Seen {
     availability: Option<f64>,
-    /// Of what succeeded, in nanoseconds.
+    /// The latencies of successful operations, in nanoseconds.
     latencies: Vec<u64>,
-    /// From each heal to the next success; `None` if there was none.
+    /// The time from each heal to the next success; `None` if there was none.
     recoveries: Vec<Option<u64>>,
 }
 
-/// Measures levels. `needs` are the availabilities of other services without which this one can't work: it is
-/// available only while all of them are.
+/// Measures service levels. `needs` are the availabilities of the target's dependencies; the target is available only
+/// while all of them are.
 pub(crate) fn measure(engine: &Engine, scenario: &Scenario, levels: &[Level], needs: &[f64]) -> Vec<Measured> {
     if levels.is_empty() {
         return Vec::new();
@@ -135,7 +135,7 @@ impl Level {
             What::Latency { percent, most } => {
                 let mut all: Vec<u64> = seen.iter().flat_map(|run| run.latencies.iter().copied()).collect();
                 all.sort_unstable();
-                // Of fewer operations nobody can tell what one in so many takes.
+                // The percentile is meaningful only if at least one sample lies above it.
                 let beyond = (all.len() as f64 * (100.0 - percent) / 100.0 + 1e-6) as usize;
                 if beyond == 0 {
                     return told(None, format!("{} operations are too few to tell", all.len()));

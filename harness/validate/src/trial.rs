@@ -1,4 +1,4 @@
-//! One configuration, hunted.
+//! A trial: one hunt on one configuration.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,14 +14,14 @@ use duress_scenario::Scenario;
 /// Loads the scenario under test with extra `KEY=VALUE` overrides. Every call must use the same seed.
 pub type LoadVariant<'a> = dyn Fn(Vec<String>) -> Result<Scenario, Failure> + 'a;
 
-/// What a configuration is worth.
+/// The verdict on a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Came {
     /// No violation was found.
     Safe,
-    /// Nothing is known.
+    /// The hunt was inconclusive.
     Unknown,
-    /// It did not serve again after everything was healed.
+    /// The cluster did not recover after all faults were healed.
     Unavailable,
     /// A safety guarantee is violated.
     Unsafe,
@@ -48,7 +48,7 @@ impl Came {
     }
 }
 
-/// How trials are made, and where findings are kept.
+/// The settings shared by all trials.
 pub struct Trials {
     /// The plugins.
     pub engine: Engine,
@@ -60,7 +60,7 @@ pub struct Trials {
     pub progress: Arc<Progress>,
 }
 
-/// What came of one.
+/// The result of one trial.
 pub struct Trial {
     /// The name of the workload or setting, and of the trial's directory.
     pub name: String,
@@ -68,11 +68,11 @@ pub struct Trial {
     pub hunted: Hunted,
     /// The minimized findings.
     pub kept: Vec<Finding>,
-    /// By whom its runs were judged.
+    /// The names of the checkers that were applied.
     judges: Vec<String>,
 }
 
-/// What became of one promise.
+/// A trial's result for one property.
 pub struct Said {
     /// The property's name.
     pub name: String,
@@ -82,16 +82,16 @@ pub struct Said {
     pub words: String,
 }
 
-/// So long a finding is made smaller.
+/// The time limit for shrinking a finding.
 const SHRINK: Duration = Duration::from_secs(5);
 
 impl Trials {
-    /// Hunts a scenario; `all`: on after the first finding, for others.
+    /// Hunts a scenario. With `keep_going`, the hunt continues after its first finding.
     pub(crate) fn try_out(&self, scenario: &Scenario, name: &str, all: bool) -> Result<Trial, Failure> {
         if self.progress.stop.load(Ordering::Relaxed) {
             return Err(Failure::Interrupted("the validation was ended before it knew".into()));
         }
-        // A hunt ends by the findings that it sees there.
+        // Reset the shared counter, which the hunt uses to decide when to stop.
         self.progress.findings.store(0, Ordering::Relaxed);
         let how = Options {
             runs: None,
@@ -132,7 +132,7 @@ impl Trial {
         }
     }
 
-    /// Each promise that its runs were judged by.
+    /// The result for each checked property.
     pub fn promises(&self) -> Vec<Said> {
         let mut names = self.judges.clone();
         names.push(Property::Unavailable.name().to_owned());
@@ -149,7 +149,7 @@ impl Trial {
                 None if judged == 0 => "no run says anything".into(),
                 None => statistics::in_words(0, judged),
             };
-            // What is called by its opposite needs a word more.
+            // This property is named after its failure, so a pass needs an explanation.
             let served = name == Property::Unavailable.name() && found.is_none() && judged > 0;
             let words = if served { format!("never: everybody served again; {words}") } else { words };
             Said { name, kept: if found.is_some() { Some(false) } else { (judged > 0).then_some(true) }, words }

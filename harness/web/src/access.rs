@@ -17,7 +17,7 @@ const STORED_FILE_POLICY: &str = "sandbox allow-scripts; default-src 'none'; sty
 /// The policy of the server's own pages: no other page may frame their buttons.
 const OWN_PAGE_POLICY: &str = "frame-ancestors 'none'";
 
-/// A number that nobody can guess.
+/// A cryptographically random number.
 pub(crate) fn random() -> Result<u64, Failure> {
     let mut bytes = [0; 8];
     let read =
@@ -25,7 +25,7 @@ pub(crate) fn random() -> Result<u64, Failure> {
     read.map(|()| u64::from_ne_bytes(bytes)).map_err(|e| Failure::infrastructure("there is no randomness", e))
 }
 
-/// Lets in who may: on this machine who names it as such; elsewhere who knows the token.
+/// Authorizes a request. A loopback server requires a loopback `Host` header, and any other requires the token.
 pub(crate) async fn admit(State(served): Shared, request: Request, next: Next) -> Response {
     let headers = request.headers();
     if !served.guarded && !names_this_machine(headers) {
@@ -53,7 +53,7 @@ pub(crate) async fn admit(State(served): Shared, request: Request, next: Next) -
     answer
 }
 
-/// Whether a request was made for an address of this machine: another site's name that leads here is none.
+/// Whether the `Host` header names loopback. Rejecting other names prevents DNS rebinding.
 fn names_this_machine(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let Some(host) = format!("http://{host}").parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)) else {

@@ -16,7 +16,7 @@ use crate::access::random;
 use crate::pages;
 use crate::state::Shared;
 
-/// The run as one file. It is made anew, by a process of this program.
+/// Responds with a fresh bundle of the run, built by a child process.
 pub(crate) async fn bundle(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
     let Some(directory) = served.store.run(&scenario, &time) else { return StatusCode::NOT_FOUND.into_response() };
     let name = format!("duress-{scenario}-{time}.zip");
@@ -49,7 +49,7 @@ pub(crate) struct Again {
     time: String,
 }
 
-/// Asks for the same run again, in a process that outlives this one.
+/// Repeats a run in a child process that may outlive the server.
 pub(crate) async fn again(State(served): Shared, Form(asked): Form<Again>) -> Response {
     if asked.secret != served.secret {
         return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();
@@ -103,10 +103,10 @@ pub(crate) struct Replayed {
     file: String,
 }
 
-/// No finding takes longer to be repeated.
+/// The time limit for replaying a finding.
 const REPLAY: Duration = Duration::from_secs(120);
 
-/// Repeats a finding in the simulator, and shows what was said.
+/// Replays a finding in the simulator and shows the output.
 pub(crate) async fn replay(State(served): Shared, Form(asked): Form<Replayed>) -> Response {
     if asked.secret != served.secret {
         return (StatusCode::FORBIDDEN, "this must come from one of our own pages").into_response();

@@ -1,9 +1,8 @@
 //! The web UI behind `duress serve`: search, compare, watch and repeat stored runs.
 //!
-//! Whoever can reach it can start runs, so it listens on this machine only, or asks for a token. Pages of other
-//! sites can't use a browser that may: requests must name this host, and what changes something needs a secret
-//! that only our own pages have. Stored files may come from anyone, so they are served in a sandbox with an origin of its
-//! own, from which that secret cannot be read.
+//! Any client of the server can start runs, so it either listens on loopback or requires a token. Against cross-site
+//! requests, the `Host` header is checked, and mutating requests need a secret that only the server's own pages
+//! contain. Stored files are untrusted, so they are served from a sandboxed origin that cannot read that secret.
 
 mod access;
 mod actions;

@@ -1,4 +1,4 @@
-//! A run while it goes on, as events that a browser listens to.
+//! Streams the progress of an active run as server-sent events.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::state::Shared;
 use crate::{pages, store};
 
-/// How often is looked for more.
+/// The interval between reads of the history.
 const EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) async fn page(State(served): Shared, Path((scenario, time)): Path<(String, String)>) -> Response {
@@ -39,7 +39,7 @@ pub(crate) async fn events(State(served): Shared, Path((scenario, time)): Path<(
     Sse::new(stream).into_response()
 }
 
-/// What has been read of a history that grows.
+/// An incremental reader of a growing history.
 struct Follower {
     directory: PathBuf,
     read: u64,
@@ -56,7 +56,7 @@ impl Follower {
         Follower { directory, read: 0, outcomes: [0; 3], faults, phase: None, seconds: 0.0, over: false }
     }
 
-    /// Reads on, and says how things stand.
+    /// Reads the new events and returns the current status.
     fn look(&mut self) -> Value {
         if self.directory.join("report.html").is_file() {
             self.over = true;
@@ -80,7 +80,7 @@ impl Follower {
         file.seek(SeekFrom::Start(self.read))?;
         let mut lines = BufReader::new(file);
         let mut line = Vec::new();
-        // A line without its end is not written yet.
+        // A line without a newline is still being written.
         while lines.read_until(b'\n', &mut line)? > 0 && line.last() == Some(&b'\n') {
             self.read += line.len() as u64;
             if let Ok(event) = duress_core::history::jsonl::event(&line) {

@@ -1,4 +1,4 @@
-//! The pages of `duress serve` that no run has written.
+//! The pages that the server renders itself.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::store::{Search, Stored};
 
-/// So many runs stand on a page.
+/// The number of runs per page.
 const SHOWN: usize = 200;
 
 const OUTCOMES: [&str; 6] = ["bug", "unavailable", "inconclusive", "infrastructure", "ok", "unfinished"];
@@ -32,7 +32,7 @@ fn page(title: &str, body: Markup) -> String {
     duress_report::html::finish(page)
 }
 
-/// The runs that fit a search.
+/// The list of runs that match a search.
 pub(crate) fn list(engine: &Engine, runs: &[Stored], search: &Search, took: Duration, secret: &str) -> String {
     let body = html! {
         main {
@@ -117,7 +117,7 @@ fn next_page_url(search: &Search) -> String {
     format!("/?{asked}page={}", search.page + 1)
 }
 
-/// A list of which one can be chosen, or none.
+/// A drop-down filter with an "any" option.
 fn choice<'n>(name: &str, chosen: &str, all: impl Iterator<Item = &'n str>) -> Markup {
     html! {
         " " select name=(name) aria-label=(name) {
@@ -127,12 +127,12 @@ fn choice<'n>(name: &str, chosen: &str, all: impl Iterator<Item = &'n str>) -> M
     }
 }
 
-/// What a program said.
+/// A page of preformatted text, such as a command's output.
 pub(crate) fn said(title: &str, words: &str) -> String {
     page(title, html! { main { h1 { (title) } pre { (words) } p { a href="/" { "All runs" } } } })
 }
 
-/// Two reports beside each other.
+/// Two reports side by side.
 pub(crate) fn compare(one: &str, other: &str) -> String {
     let body = html! {
         div style="display:flex;height:100vh" {
@@ -145,7 +145,7 @@ pub(crate) fn compare(one: &str, other: &str) -> String {
     page("Duress: two runs", body)
 }
 
-/// A run while it goes on.
+/// The live view of an active run.
 pub(crate) fn live(run: &str) -> String {
     let body = html! {
         main {

@@ -1,4 +1,4 @@
-//! Which runs of a store may go, when there are too many of them.
+//! The retention policy: removes stored runs that exceed the limits.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,39 +9,39 @@ use duress_engine::{Engine, RunDir, run_dir};
 
 use crate::store::{Search, Store, Stored};
 
-/// Runs in which something went wrong stay this many times longer.
+/// Runs that did not pass are kept this many times longer.
 const LONGER: u32 = 10;
 /// A run without results counts as running until its history has not been written to for this long.
 const UNDER_WAY: Duration = Duration::from_secs(24 * 3600);
 
-/// How much is kept. Each scenario always keeps its newest finished run and the target of `latest`. A directory that the
+/// Retention limits. Each scenario always keeps its newest finished run and the target of `latest`. A directory that the
 /// user has renamed is neither counted nor removed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Limits {
-    /// No run older than this; those that failed ten times as long.
+    /// The maximum age of a valid run. Other runs are kept ten times as long.
     pub age: Option<Duration>,
-    /// So many runs.
+    /// The maximum number of runs.
     pub runs: Option<usize>,
-    /// So many bytes.
+    /// The maximum total size of all runs.
     pub bytes: Option<u64>,
 }
 
-/// What retention needs to know of a run.
+/// The properties of a run that decide its retention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Kept {
     scenario: String,
     time: String,
-    /// Whether it was valid; the others are worth more.
+    /// Whether the run was valid. Valid runs are removed first.
     passed: bool,
     finished: bool,
-    /// Whether it is still running or is the target of `latest`.
+    /// Whether the run is still active or is the target of `latest`.
     in_use: bool,
     age: Duration,
     bytes: u64,
 }
 
 impl Limits {
-    /// Removes what is too much, and says how many runs and bytes that were.
+    /// Removes the runs that exceed the limits, and returns their number and total size.
     pub(crate) fn apply(self, engine: &Engine, store: &Store) -> (usize, u64) {
         if self.age.is_none() && self.runs.is_none() && self.bytes.is_none() {
             return (0, 0);
@@ -80,7 +80,7 @@ impl Limits {
         })
     }
 
-    /// Those that go, of all runs from the newest to the oldest.
+    /// Selects the runs to remove. `runs` must be sorted newest first.
     fn too_many(self, runs: Vec<Kept>) -> Vec<Kept> {
         let (mut count, mut bytes) = (runs.len(), runs.iter().map(|run| run.bytes).sum::<u64>());
         let (mut seen, mut seen_finished) = (BTreeSet::new(), BTreeSet::new());
@@ -92,7 +92,7 @@ impl Limits {
         let mut may_go: Vec<Kept> = runs.into_iter().filter(|run| !stays(run)).collect();
         // Runs of the same second have the same age, and the sort is stable.
         may_go.reverse();
-        // Those that passed first, and of these the oldest.
+        // Valid runs first, and within each group the oldest first.
         may_go.sort_by(|a, b| b.passed.cmp(&a.passed).then(b.age.cmp(&a.age)));
         may_go.retain(|run| {
             let old = self.age.is_some_and(|age| run.age > if run.passed { age } else { age.saturating_mul(LONGER) });
@@ -107,7 +107,7 @@ impl Limits {
     }
 }
 
-/// How much a folder holds, without what links lead to.
+/// The total size of a folder. Symlinks are not followed.
 fn size(folder: &Path) -> u64 {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries

@@ -67,7 +67,7 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
         let mut signals = Signals::listen().map_err(failure)?;
         tokio::select! {
             ended = async { axum::serve(listener, router).await } => ended.map_err(failure),
-            // Browsers that watch a run would keep it for ever.
+            // No graceful shutdown: open event streams would block it forever.
             () = signals.next() => Ok(()),
         }
     })

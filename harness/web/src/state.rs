@@ -7,13 +7,13 @@ use duress_engine::Engine;
 
 use crate::store::Store;
 
-/// What every request is answered with.
+/// The shared state of the server.
 pub(crate) struct Served {
     pub(crate) engine: Engine,
     pub(crate) store: Store,
-    /// Only our own pages know it.
+    /// The CSRF secret embedded in the server's own pages, which is also the access token.
     pub(crate) secret: String,
-    /// Whether whoever asks must know it, too.
+    /// Whether clients must present the secret for any access.
     pub(crate) guarded: bool,
     /// Whether the user trusts the stored scenarios with running programs and naming files.
     pub(crate) allow_programs: bool,

@@ -1,4 +1,4 @@
-//! The runs of a folder, as far as a list of them needs it; and the files that may be read of them.
+//! Lists and searches stored runs, and restricts which of their files can be read.
 
 use std::cmp::Reverse;
 use std::io::Read;
@@ -10,22 +10,22 @@ use duress_report::ci::word;
 use rayon::prelude::*;
 use serde::Deserialize;
 
-/// No more runs are looked at.
+/// Maximum number of runs that are searched.
 const MOST: usize = 100_000;
 
 /// A folder with runs: `<scenario>/<time>/`.
 #[derive(Clone, Debug)]
 pub(crate) struct Store(PathBuf);
 
-/// What is looked for. Whatever is empty fits every run.
+/// A search query. An empty field matches every run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Search {
-    /// Words that stand in the scenario, its name, the run's time or its outcome.
+    /// Words that must occur in the scenario, its name, the run's time or its outcome.
     pub(crate) q: String,
-    /// A word of the taxonomy, or `unfinished`.
+    /// An outcome class, or `unfinished`.
     pub(crate) outcome: String,
-    /// What was put under duress.
+    /// The target's kind.
     pub(crate) target: String,
     /// A kind of fault that the scenario has or plans.
     pub(crate) fault: String,
@@ -33,12 +33,12 @@ pub(crate) struct Search {
     pub(crate) from: String,
     /// The last day.
     pub(crate) to: String,
-    /// Which page of what was found.
+    /// The page of results, starting at 0.
     pub(crate) page: usize,
 }
 
 impl Search {
-    /// Whether a run that began then is to be looked at; nothing need be read for that.
+    /// Whether a run's directory name is in the date range. Reads no files.
     fn takes(&self, time: &str) -> bool {
         let (from, to) = (self.from.replace('-', ""), self.to.replace('-', ""));
         let day = time.get(..8).unwrap_or(time);
@@ -54,7 +54,7 @@ impl Search {
     }
 }
 
-/// Whether a text has a name as a word of its own.
+/// Whether `text` contains `name` as a whole word.
 fn names(text: &str, name: &str) -> bool {
     text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == name)
 }
@@ -63,23 +63,23 @@ fn names(text: &str, name: &str) -> bool {
 #[derive(Clone, Debug)]
 pub(crate) struct Stored {
     pub(crate) scenario: String,
-    /// The name of its directory: when it began, in UTC.
+    /// The directory name, which is the start time in UTC.
     pub(crate) time: String,
-    /// What came of it; `None` while it goes on, or if it was killed.
+    /// `None` while the run is active, or if it was killed.
     pub(crate) verdict: Option<Verdict>,
-    /// That in a word of the taxonomy.
+    /// The outcome class, or `unfinished`.
     pub(crate) outcome: String,
-    /// A finding of a hunt, if it is one and has any.
+    /// The first repro file, for a hunt with findings.
     pub(crate) finding: Option<String>,
-    /// What was put under duress.
+    /// The target's kind.
     pub(crate) target: String,
-    /// The part of the scenario that tells the faults.
+    /// The scenario's `faults` section.
     faults: String,
-    /// What it was asked for, to be searched.
+    /// The lowercase text for full-text search.
     text: String,
 }
 
-/// Of a run's results only what a list shows.
+/// The part of a run's results that the list shows.
 #[derive(Deserialize)]
 struct Brief {
     verdict: Verdict,
@@ -88,7 +88,7 @@ struct Brief {
 }
 
 impl Brief {
-    /// Reads a file of results. Those of a run begin with what is wanted, and may be long.
+    /// Reads a results file. A run's file may be large but starts with these fields, so a prefix is tried first.
     fn of(path: &Path) -> Option<Brief> {
         const HEAD: u64 = 256;
         let mut file = std::fs::File::open(path).ok()?;
@@ -117,7 +117,7 @@ impl Store {
         &self.0
     }
 
-    /// All runs that fit, the newest first. O(n log n).
+    /// All matching runs, newest first. O(n log n).
     pub(crate) fn runs(&self, search: &Search) -> Vec<Stored> {
         let words: Vec<String> = search.q.to_lowercase().split_whitespace().map(str::to_owned).collect();
         let fits = |run: &Stored| search.fits(run, &words);
@@ -126,7 +126,7 @@ impl Store {
             times.map(move |time| (scenario.clone(), time))
         };
         let all: Vec<(String, String)> = folders(&self.0).into_iter().flat_map(times).take(MOST).collect();
-        // Two files of each are read: all cores make that quicker.
+        // Each run needs two file reads, so read in parallel.
         let found = all.par_iter().filter_map(|(scenario, time)| stored(&self.0, scenario, time).filter(fits));
         let mut runs: Vec<Stored> = found.collect();
         // Renamed runs have no start time, and come last.
@@ -134,14 +134,14 @@ impl Store {
         runs
     }
 
-    /// The directory of a run, if there is one; nothing outside the store, and no link.
+    /// The directory of a run, if it exists inside the store and is not a symlink.
     pub(crate) fn run(&self, scenario: &str, time: &str) -> Option<PathBuf> {
         let path = self.0.join(part(scenario)?).join(part(time)?);
         let real = path.canonicalize().ok()?;
         (real == path && real.is_dir()).then_some(real)
     }
 
-    /// A file of a run; only such as a run consists of.
+    /// A file of a run. Only known file names are allowed.
     pub(crate) fn file(&self, scenario: &str, time: &str, name: &str) -> Option<PathBuf> {
         const FILES: [&str; 10] = [
             "report.html",
@@ -167,7 +167,7 @@ pub(crate) fn regular(path: PathBuf) -> Option<PathBuf> {
     path.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(path)
 }
 
-/// A name that is one step of a path, and leads nowhere else.
+/// `name`, if it is safe to use as one path component.
 fn part(name: &str) -> Option<&str> {
     let plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     (!name.is_empty() && !name.starts_with('.') && name.chars().all(plain)).then_some(name)
