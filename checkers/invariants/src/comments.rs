@@ -1,10 +1,9 @@
-//! Comments: who sees an answer must see what was there before it was asked.
+//! The comments checker: a read that sees a write must see all writes that precede it in real time.
 //!
-//! Jepsen's `jepsen.cockroach.comments`: ids are written blindly, each once, and reads give all
-//! ids. Let `w` be the write in a read that was invoked last: every write that succeeded before `w`
-//! was invoked must be in that read too. Serializability alone allows this anomaly, strict
-//! serializability does not. Ids that nobody wrote are violations as well. O(n log n) in the ids
-//! read.
+//! Follows `jepsen.cockroach.comments`: each id is written blindly once, and reads return all ids. Let `w` be the
+//! last-invoked write that a read sees. The read must also see every write that succeeded before `w` was invoked.
+//! Serializability allows this anomaly; strict serializability does not. Ids that were never written are also
+//! violations. O(n log n) in the ids read.
 
 use std::collections::{HashMap, HashSet};
 
@@ -44,7 +43,7 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 _ => return Err(Unfit::function(operation, "write and read")),
             }
         }
-        // Writes that succeeded, in the order in which they did.
+        // Successful writes in completion order.
         let mut over: Vec<(u64, &Value)> = writes
             .iter()
             .filter(|(_, at)| history.operations[**at].outcome == Outcome::Ok)

@@ -1,9 +1,8 @@
-//! Agreement on one value for each thing.
+//! Consensus on one value per key.
 //!
-//! Whoever proposes something for a thing is told what was decided. All must be told the same (agreement), and it must
-//! have been proposed by somebody who had asked by then (validity): the safety half of consensus as Fischer, Lynch and
-//! Paterson define it (1985). `nil` is the decision to do nothing, which nobody need have proposed. Whether anything is
-//! decided at all is for the statistics to say. Linear but for hashing.
+//! Each proposal returns the decided value. All decisions must be equal (agreement), and the value must already have
+//! been proposed (validity): the safety properties of consensus (Fischer, Lynch and Paterson, 1985). `nil` is a no-op
+//! decision and needs no proposal. Termination is left to the statistics. Expected linear time.
 
 use std::collections::HashMap;
 
@@ -25,7 +24,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
     let (mut decided, mut answers) = (0, 0);
     for (key, operations) in by_key(history) {
-        // Who proposed each value first.
+        // The first proposal of each value.
         let mut proposed: HashMap<&Value, usize> = HashMap::new();
         let mut first: Option<(&Value, usize)> = None;
         for at in operations.iter().copied() {

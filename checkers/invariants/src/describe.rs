@@ -9,7 +9,7 @@ pub(crate) fn of_key(key: Option<&Value>) -> String {
     key.map_or(String::new(), |key| format!(" of {key}"))
 }
 
-/// An operation as a person finds it again: `process 3's add 5 (lines 4 to 9)`.
+/// Describes an operation and its location: `process 3's add 5 (lines 4 to 9)`.
 pub(crate) fn told(operation: &Operation) -> String {
     let value = match (&operation.op.value, &operation.result) {
         (Value::Nil, Some(Value::Nil) | None) => String::new(),
@@ -23,7 +23,7 @@ pub(crate) fn told(operation: &Operation) -> String {
     format!("process {}'s {}{value} ({})", operation.process.0, operation.op.f, lines(operation))
 }
 
-/// A value, cut to what fits a sentence.
+/// Formats a value, truncated to fit in a sentence.
 pub(crate) fn short(value: &Value) -> String {
     const LONGEST: usize = 60;
     let text = value.to_string();
@@ -33,7 +33,7 @@ pub(crate) fn short(value: &Value) -> String {
     }
 }
 
-/// Some values, sorted, cut to what fits a sentence.
+/// Formats a sorted, truncated list of values.
 pub(crate) fn some(values: &[&Value]) -> String {
     let mut values = values.to_vec();
     values.sort();

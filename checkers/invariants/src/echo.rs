@@ -1,6 +1,6 @@
-//! Servers that send back what they are sent.
+//! Checks that a server echoes each request.
 //!
-//! Maelstrom's `echo`: the answer to `echo x` is `x`, alone or as a response's `:echo`. Linear.
+//! Follows Maelstrom's `echo`: the reply to `echo x` is `x`, bare or in an `:echo` field. Linear time.
 
 use duress_checker_api::{Run, Settings, text};
 use duress_core::history::{Outcome, Value};
@@ -21,7 +21,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         }
         let (Outcome::Ok, Some(result)) = (operation.outcome, &operation.result) else { continue };
         answered += 1;
-        // Either may stand in the message's body.
+        // Both the request and the reply may be wrapped in a message body.
         let body = |value: &'_ Value| value.get("echo").unwrap_or(value).clone();
         let back = body(result);
         if back != body(&operation.op.value) {

@@ -1,10 +1,8 @@
-//! Errors that nobody made sense of, counted.
+//! Counts unhandled client errors.
 //!
-//! Jepsen's `checker/unhandled-exceptions`: operations that ended indeterminate with an error,
-//! grouped by it, the commonest first. It judges nothing: what a client's library throws says how
-//! well the test's client is written, not what the target did, so the verdict is always valid.
-//! Errors that differ only in digits are one; what was thrown is known by its class, as there, whatever
-//! its message says. Linear but for hashing.
+//! Follows Jepsen's `checker/unhandled-exceptions`: indeterminate operations are grouped by error, most frequent first.
+//! Such errors reflect the test client rather than the target, so the verdict is always valid. Digits are ignored when
+//! grouping, and exceptions are grouped by class, as in Jepsen. Expected linear time.
 
 use std::collections::BTreeMap;
 
@@ -21,15 +19,15 @@ pub(crate) const EXCEPTIONS: Judgement = Judgement {
     judge,
 };
 
-/// How many kinds are shown.
+/// Maximum number of error kinds listed.
 const SHOWN: usize = 50;
 
-/// The longest that a kind's name gets, in characters.
+/// Maximum length of an error kind, in characters.
 const LONGEST: usize = 120;
 
 fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
-    // kind → how many, and the first
+    // kind → (count, first operation)
     let mut kinds: BTreeMap<String, (usize, usize)> = BTreeMap::new();
     let mut unended = 0;
     for (at, operation) in history.operations.iter().enumerate().filter(|(_, o)| o.outcome == Outcome::Info) {
@@ -68,7 +66,7 @@ fn judge(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
     Ok(findings)
 }
 
-/// What an error is called: its text, cut, with digits replaced.
+/// The grouping key of an error: its truncated text with digits masked.
 fn kind(error: &Value) -> String {
     // An exception as Clojure prints it: a map with its class, or its class and a message.
     let class = ["type", "class"].into_iter().find_map(|field| error.get(field));

@@ -1,37 +1,35 @@
-//! What a judgement found, and how it becomes a report.
+//! Collects a checker's findings and converts them to a report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Deadline, Limit, Report, Table, Verdict, text};
 
-/// How many violations are told.
+/// Maximum number of violations listed.
 const SHOWN: usize = 5;
 
 /// A violation.
 pub(crate) struct Wrong {
-    /// In one sentence.
+    /// A one-sentence summary.
     pub(crate) sentence: String,
-    /// The story behind it.
+    /// The explanation.
     pub(crate) lines: Vec<String>,
-    /// The operations that show it.
+    /// The operations of the counterexample.
     pub(crate) core: Vec<usize>,
 }
 
-/// What a judgement found.
+/// The results of one invariant check.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// Violations, the one to look at first first.
+    /// Violations, most important first.
     pub(crate) wrong: Vec<Wrong>,
-    /// Why it can't be told, if nothing is wrong.
+    /// Reasons for an unknown verdict, which applies if there is no violation.
     pub(crate) doubts: Vec<String>,
-    /// What was found, if it is valid.
+    /// The summary for a valid verdict.
     pub(crate) fine: String,
-    /// Remarks.
+    /// Notes that do not affect the verdict.
     pub(crate) remarks: Vec<String>,
-    /// Figures.
     pub(crate) figures: BTreeMap<&'static str, f64>,
-    /// Tables.
     pub(crate) tables: Vec<Table>,
     /// Arguments for [`Report::cover`].
     pub(crate) coverage: Vec<(&'static str, usize, usize)>,
@@ -45,7 +43,7 @@ impl Findings {
         self.wrong_because(sentence, Vec::new(), core);
     }
 
-    /// Adds a violation with its story.
+    /// Adds a violation with an explanation.
     pub(crate) fn wrong_because(&mut self, sentence: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
         self.wrong.push(Wrong { sentence: sentence.into(), lines, core });
     }
@@ -73,12 +71,12 @@ impl Findings {
         passed
     }
 
-    /// Adds a figure.
+    /// Records a metric.
     pub(crate) fn figure(&mut self, name: &'static str, value: usize) {
         self.figures.insert(name, value as f64);
     }
 
-    /// Adds the latencies of something, in nanoseconds, as a table and as figures.
+    /// Records latency quantiles as metrics and as a table row.
     pub(crate) fn latencies(&mut self, what: &str, names: [&'static str; 3], mut nanos: Vec<u64>) {
         nanos.sort_unstable();
         let Some(last) = nanos.last() else { return };
@@ -96,7 +94,7 @@ impl Findings {
         }
     }
 
-    /// The report.
+    /// Builds the report for the checker `name`.
     pub(crate) fn report(self, name: &str) -> Report {
         let mut report = match (self.wrong.first(), self.doubts.first()) {
             (Some(first), _) => Report::invalid(name, first.sentence.clone()),
@@ -109,7 +107,7 @@ impl Findings {
             report.core.dedup();
         }
         for (at, wrong) in self.wrong.iter().take(SHOWN).enumerate() {
-            // What the report opens with needn't be said again.
+            // The first violation is already the summary.
             report.explanation.extend((at > 0).then(|| wrong.sentence.clone()));
             report.explanation.extend(wrong.lines.iter().map(|line| format!("  {line}")));
         }

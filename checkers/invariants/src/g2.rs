@@ -1,8 +1,8 @@
-//! Inserts of which one at most may succeed.
+//! Checks that at most one conditional insert per key succeeds.
 //!
-//! Jepsen's `adya/g2`: two transactions each look whether a row of a key is there and insert one if not.
-//! That both succeed is a cycle of anti-dependencies (Adya, *Weak Consistency*, 1999, G2), which
-//! serializability forbids. An insert is `[key [a-id nil]]` or `[key [nil b-id]]`. Linear but for hashing.
+//! Follows Jepsen's `adya/g2`: two transactions each insert a row if the key has none. If both succeed, they form an
+//! anti-dependency cycle (G2 in Adya, *Weak Consistency*, 1999), which serializability forbids. An insert is `[key
+//! [a-id nil]]` or `[key [nil b-id]]`. Expected linear time.
 
 use std::collections::BTreeMap;
 

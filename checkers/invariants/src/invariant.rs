@@ -5,14 +5,14 @@ use duress_core::history::Operation;
 
 use crate::findings::Findings;
 
-/// One judgement: a name, and the function that judges.
+/// A checker defined by a name and a function.
 pub(crate) struct Judgement {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
     pub(crate) judge: fn(&Run<'_>, &Settings) -> Result<Findings, Unfit>,
 }
 
-/// The first operation that a judgement has no meaning for, and why.
+/// The location of the first input that a checker cannot interpret, and the reason.
 pub(crate) struct Unfit {
     pub(crate) place: String,
     pub(crate) why: String,
@@ -23,17 +23,17 @@ impl Unfit {
         Unfit { place: operation.invoked.place(), why: why.into() }
     }
 
-    /// An operation whose function means nothing here.
+    /// The error for an operation with an unsupported function.
     pub(crate) fn function(operation: &Operation, known: &str) -> Unfit {
         Unfit::new(operation, format!("it is a {}, and only {known} are known", operation.op.f))
     }
 }
 
-/// The judgements that heed what was there at first, even if nobody knows.
+/// Checkers that support both a given and an unknown initial state.
 const TAKE_ANY: [&str; 7] =
     ["set-final", "set-full", "total-queue", "exactly-once-queue", "counter-bounds", "bank", "bank-overdraft"];
 
-/// Those that heed it if somebody does.
+/// Checkers that support only a given initial state.
 const TAKE_GIVEN: [&str; 14] = [
     "bank-bounds",
     "causal",
@@ -74,7 +74,7 @@ impl Judge for Judgement {
             match (self.judge)(unsure.as_ref().unwrap_or(history), settings) {
                 Ok(findings) => {
                     let report = findings.report(self.name);
-                    // Money stays, and sets only grow, whatever others do.
+                    // Operations missing from an excerpt cannot change a bank's total or shrink a set.
                     let open = match self.name {
                         "bank" | "bank-overdraft" => false,
                         "set-final" | "set-full" => settings.initial != Initial::Any,

@@ -1,10 +1,8 @@
-//! Judgements that are no linearizability: what must be true of a history as a whole, told by one
-//! definition each.
+//! Checkers for whole-history invariants and weak consistency models.
 //!
-//! Most are those that Jepsen's users know (sets, counters, queues, banks, …); the others say how
-//! much weaker than one copy a target is: sessions, causality, sequential consistency, staleness.
-//! Every module says its definition and where that is from. None of them guesses: what can't be
-//! told is unknown.
+//! Most follow Jepsen's checkers (sets, counters, queues, banks, …). The others check models weaker than
+//! linearizability: session guarantees, causal and sequential consistency, and staleness. Each module gives its
+//! definition and source. If the history is inconclusive, the verdict is unknown.
 
 mod bank;
 mod builtin;

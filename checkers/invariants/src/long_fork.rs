@@ -1,11 +1,10 @@
 //! Long forks: two reads that saw two writes in opposite orders.
 //!
-//! Jepsen's `jepsen.tests.long-fork`; the anomaly that parallel snapshot isolation allows and
-//! snapshot isolation does not (Sovran et al., *Transactional storage for geo-replicated systems*,
-//! SOSP 2011). Each key is written at most once, one key at a time; a read asks for a group of keys
-//! at one moment. Of two reads of a group the one must have seen whatever the other saw. A value
-//! that nobody wrote is a violation too. Two groups that are not the same may not share a key: else
-//! the verdict is unknown. O(n log n) in the elements read.
+//! Follows `jepsen.tests.long-fork`. Parallel snapshot isolation allows this anomaly and snapshot isolation does not
+//! (Sovran et al., *Transactional storage for geo-replicated systems*, SOSP 2011). Each key is written at most once, in
+//! its own transaction; a read atomically returns a group of keys. The reads of a group must be totally ordered by
+//! inclusion. A value that was never written is also a violation. If distinct groups share a key, the verdict is
+//! unknown. O(n log n) in the elements read.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -23,7 +22,7 @@ pub(crate) const LONG_FORK: Judgement = Judgement {
     judge,
 };
 
-/// What one step of a transaction does: whether it writes, the key, the value.
+/// A micro-operation: (is write, key, value).
 type Step<'h> = (bool, &'h Value, &'h Value);
 
 fn steps<'h>(operation: &'h Operation, value: &'h Value) -> Result<Vec<Step<'h>>, Unfit> {
@@ -45,7 +44,7 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     let mut findings = Findings::default();
     let mut count = 0;
     for (key, operations) in by_key(history) {
-        // key → its write; and reads as what was asked for and what of it was there
+        // The write of each key, and each read's key-value pairs.
         let mut writes: HashMap<&Value, (usize, &Value)> = HashMap::new();
         let mut reads: Vec<(usize, Vec<(&Value, &Value)>)> = Vec::new();
         let first = settings.initial.of(key).cloned().map_or(Initial::Usual, Initial::Given);
@@ -117,7 +116,7 @@ fn forks(
     is_initial: &dyn Fn(&Value, &Value) -> bool,
     findings: &mut Findings,
 ) {
-    // A group, as its keys, and the reads of it with what they saw.
+    // key group → its reads, each with the keys that it saw written
     let mut groups: BTreeMap<Vec<&Value>, Vec<(Vec<&Value>, usize)>> = BTreeMap::new();
     for (at, read) in reads {
         let keys = read.iter().map(|(key, _)| *key).collect();
@@ -132,7 +131,7 @@ fn forks(
         }
     }
     for reads in groups.values_mut() {
-        // Of a chain, each contains the one before it.
+        // Sorted by size, each read must contain the previous one.
         reads.sort_by_key(|(seen, at)| (seen.len(), *at));
         for pair in reads.windows(2) {
             let ((few, first), (many, second)) = (&pair[0], &pair[1]);

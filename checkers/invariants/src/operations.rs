@@ -18,8 +18,8 @@ pub(crate) fn was_there(initial: &Initial, key: Option<&Value>, element: &Value)
     *initial == Initial::Any || given(initial, key).contains(element)
 }
 
-/// What a successful read gave; `None` if that tells nothing. What was never added to may not be there at
-/// all: then it is nil.
+/// The result of a successful read, or `None` if it carries no information. An object that was never written may read
+/// as nil.
 pub(crate) fn shown<'h>(history: &Run<'_>, read: &'h Operation) -> Option<&'h Value> {
     match read.known(history.conventions) {
         Known::Happened(_) => read.result.as_ref(),
@@ -27,7 +27,7 @@ pub(crate) fn shown<'h>(history: &Run<'_>, read: &'h Operation) -> Option<&'h Va
     }
 }
 
-/// The elements of a collection that a successful read gave, none of nil; `None` if that tells nothing.
+/// The elements that a successful read returned, treating nil as empty. `None` if the read carries no information.
 pub(crate) fn elements<'h>(history: &Run<'_>, read: &'h Operation) -> Result<Option<&'h [Value]>, Unfit> {
     match shown(history, read) {
         None => Ok(None),
@@ -54,12 +54,12 @@ pub(crate) fn by_key<'r>(history: &'r Run<'_>) -> Vec<(Option<&'r Value>, Vec<us
     keys
 }
 
-/// Where an operation ends in the order of the history; beyond all if it never did.
+/// The history index of an operation's completion, or `u64::MAX` if it never completed.
 pub(crate) fn end(operation: &Operation) -> u64 {
     operation.completed.map_or(u64::MAX, |moment| moment.index)
 }
 
-/// The time between two moments in nanoseconds, if the history says it; zero if not later.
+/// Nanoseconds between two timestamps, if both are known. Saturates at zero.
 pub(crate) fn nanos(from: Option<i64>, to: Option<i64>) -> Option<u64> {
     Some(u64::try_from(to?.saturating_sub(from?)).unwrap_or(0))
 }

@@ -1,7 +1,6 @@
-//! Counts at places, for sums of all before a place.
+//! Prefix sums of counts.
 
-/// Counts at places, and sums of them (Fenwick, *A New Data Structure for Cumulative Frequency
-/// Tables*, 1994).
+/// A binary indexed tree (Fenwick, *A New Data Structure for Cumulative Frequency Tables*, 1994).
 pub(crate) struct Counts(Vec<usize>);
 
 impl Counts {
@@ -17,7 +16,7 @@ impl Counts {
         }
     }
 
-    /// The sum of all before a place.
+    /// The sum of the counts before `index`.
     pub(crate) fn before(&self, place: usize) -> usize {
         let (mut at, mut sum) = (place, 0);
         while at > 0 {

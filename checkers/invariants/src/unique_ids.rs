@@ -1,8 +1,8 @@
-//! Ids that must be given out once.
+//! Checks that generated ids are unique.
 //!
-//! Jepsen's `checker/unique-ids`: no two successful operations `generate` give the same id. Ids
-//! that were perhaps given out are unknown and do not count. Its figures are given under its names
-//! besides (`duplicated-count` counts ids, `duplicates` how often one came again). Linear but for hashing.
+//! Follows Jepsen's `checker/unique-ids`: no two successful `generate` operations return the same id. Indeterminate
+//! operations are ignored. Jepsen's metric `duplicated-count` counts distinct ids, while `duplicates` counts
+//! repetitions. Expected linear time.
 
 use std::collections::HashMap;
 

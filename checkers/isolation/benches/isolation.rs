@@ -1,7 +1,7 @@
-//! How long it takes to judge large generated histories, and how much memory.
+//! Time and memory benchmarks on large generated histories.
 //!
-//! `cargo bench -p duress-isolation` runs everything, `… -- lists` what has this in its name. Each case runs
-//! in a process of its own, so that its peak memory is its own.
+//! `cargo bench -p duress-isolation` runs all cases; `… -- lists` filters by name. Each case runs in a separate process
+//! to isolate its peak memory.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use duress_formats::{Account, Format, Imported, write};
 use duress_isolation::generate::{Options, generate};
 use duress_isolation::{History, Kind, Level, Levels, Limits, check_levels, operations, read_numbers};
 
-/// A history and what is asked of it.
+/// A history and the level to check.
 struct Case {
     name: &'static str,
     options: fn() -> Options,
@@ -58,7 +58,7 @@ const CASES: &[Case] = &[
     },
 ];
 
-/// The most memory that this process has had so far, in MiB.
+/// Peak resident memory of this process, in MiB.
 fn peak() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -98,7 +98,7 @@ fn measure(case: &Case) {
     );
 }
 
-/// From the text of a history, in EDN, to the engine's numbers: one million transactions on lists.
+/// Benchmarks parsing and encoding one million list transactions from EDN.
 fn read() {
     let generated = match generate(Seed(1), &lists(1_000_000, Level::StrictSerializable)) {
         Ok(generated) => generated.history,

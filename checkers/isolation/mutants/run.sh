@@ -1,6 +1,6 @@
 #!/bin/sh
-# Breaks the judge of transactions on purpose, one expression at a time, and sees which test notices: as
-# checkers/linearizability/mutants/run.sh does for the other engines, with its script.
+# Mutation tests for the isolation checker: changes one expression at a time and reports the failing test.
+# Shares plant.pl with checkers/linearizability/mutants/run.sh.
 #
 #   checkers/isolation/mutants/run.sh [FOLDER [NUMBER...]]
 #
@@ -29,19 +29,19 @@ cargo test -p duress-isolation --tests --no-run 2> "$folder/build.log" || { cat 
 tests=$(sed -n 's/.*Executable tests.*(\(.*\))/\1/p' "$folder/build.log")
 count=$(grep -v '^#' "$here/list.txt" | grep -c '\[\[.*\]\]')
 
-# The first test that fails under a fault, or nothing. One that doesn't end has noticed it, too.
+# Prints the first test that fails under a mutant, if any. A timeout counts as a failure.
 noticed() {
     for binary in $tests; do
-        said=$(cd checkers/isolation && INSTA_UPDATE=no DURESS_MUTANT=$1 DURESS_HISTORIES=${DURESS_HISTORIES:-20000} \
+        output=$(cd checkers/isolation && INSTA_UPDATE=no DURESS_MUTANT=$1 DURESS_HISTORIES=${DURESS_HISTORIES:-20000} \
             RUST_BACKTRACE=0 timeout 120 "$binary" 2>/dev/null) && continue
-        name=$(printf '%s\n' "$said" | sed -n 's/^test \(.*\) \.\.\. FAILED$/\1/p' | head -1)
+        name=$(printf '%s\n' "$output" | sed -n 's/^test \(.*\) \.\.\. FAILED$/\1/p' | head -1)
         echo "${name:-no end within two minutes}"
         return
     done
 }
 
-unharmed=$(noticed 0)
-[ -z "$unharmed" ] || { echo "the tests fail without a fault: $unharmed" >&2; exit 1; }
+baseline=$(noticed 0)
+[ -z "$baseline" ] || { echo "the tests fail without a fault: $baseline" >&2; exit 1; }
 survivors=0
 for number in ${*:-$(seq "$count")}; do
     by=$(noticed "$number")

@@ -1,62 +1,60 @@
-//! What can be wrong with a history, by the names that the field has for it.
+//! Isolation anomalies and their evidence.
 
 use duress_checker_api::isolation::{Level, Order, Phenomenon};
 
 use crate::graph::Why;
 use crate::history;
 
-/// One step of a cycle: the first transaction comes before the second.
+/// An edge of a dependency cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The first transaction.
+    /// The earlier transaction.
     pub from: u32,
-    /// The second.
+    /// The later transaction.
     pub to: u32,
-    /// Why.
+    /// The evidence for the edge.
     pub because: Because,
 }
 
-/// What shows that one transaction comes before another.
+/// The evidence that an edge's source precedes its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Because {
-    /// It wrote `earlier`, and the other wrote `later` over it or appended it behind; `seen_by` read the
-    /// key when `earlier` was there: `later` behind it or not at all. [`crate::NONE`] where no
-    /// reader is needed.
+    /// The source wrote `earlier`, and the target overwrote it or appended after it.
     Overwrote {
-        /// What it wrote.
+        /// The source's version.
         earlier: u32,
-        /// What the other wrote.
+        /// The target's version.
         later: u32,
-        /// Who shows the order.
+        /// A reader that saw `earlier` with `later` after it or absent. [`crate::NONE`] if no reader is needed.
         seen_by: u32,
     },
-    /// The other read this version, which it wrote.
+    /// The target read a version that the source wrote.
     Read {
         /// The version.
         version: u32,
     },
-    /// It read `seen` ([`crate::NONE`]: the state before the first write) where the other wrote `missed`.
+    /// The source read a version older than the target's write.
     Missed {
-        /// What it read.
+        /// The version read, or [`crate::NONE`] for the initial state.
         seen: u32,
-        /// What it did not see.
+        /// The target's version.
         missed: u32,
     },
-    /// They are of one session.
+    /// The source precedes the target in their session.
     Session,
-    /// It was over before the other began.
+    /// The source completed before the target began.
     RealTime,
-    /// `by` saw it, and of the key of `version` read the other's: no other order is allowed.
+    /// A reader observed the source but read the target's version of a key that both wrote.
     Forced {
-        /// Who saw both.
+        /// The reader.
         by: u32,
-        /// What it read of the other.
+        /// The target's version.
         version: u32,
     },
 }
 
 impl Because {
-    /// The kind of edge that it is.
+    /// The kind of edge.
     pub const fn why(self) -> Why {
         match self {
             Because::Overwrote { .. } => Why::Write,
@@ -69,23 +67,23 @@ impl Because {
     }
 }
 
-/// What shows an anomaly.
+/// The evidence for an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Evidence {
-    /// Transactions of which each comes before the next, and the last before the first.
+    /// A dependency cycle.
     Cycle(Vec<Link>),
-    /// A transaction read this version, which it may not have.
+    /// An illegal read.
     Read {
-        /// Who read it.
+        /// The reading transaction.
         reader: u32,
-        /// What.
+        /// The version read.
         version: u32,
     },
-    /// Two transactions did something to a key that doesn't go together; perhaps they are the same.
+    /// Conflicting accesses to a key by two transactions, which may be the same.
     Pair {
-        /// The one.
+        /// The first transaction.
         first: u32,
-        /// The other.
+        /// The second transaction.
         second: u32,
         /// The key.
         key: u32,
@@ -95,7 +93,7 @@ pub enum Evidence {
 }
 
 impl Evidence {
-    /// The transactions that show it.
+    /// The transactions involved, ascending.
     pub fn transactions(&self, writer: &[u32]) -> Vec<u32> {
         let mut all: Vec<u32> = match self {
             Evidence::Cycle(links) => links
@@ -120,19 +118,18 @@ impl Evidence {
 /// A kind of anomaly that a history has, and its smallest instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// What it is.
+    /// The kind of anomaly.
     pub phenomenon: Phenomenon,
-    /// What it needs of the order of transactions.
+    /// The session or real-time order that the anomaly relies on.
     pub order: Order,
-    /// How often it was found. Of cycles: how many groups of entangled transactions have it as their
-    /// worst.
+    /// The number of occurrences. For cycles: the strongly connected components in which this is the worst anomaly.
     pub count: usize,
     /// The smallest instance that was found.
     pub evidence: Evidence,
 }
 
 impl Anomaly {
-    /// Its name, with Elle's ending for the order that it needs.
+    /// The name, with Elle's `-process` or `-realtime` suffix.
     pub fn name(&self) -> String {
         let ending = match self.order {
             Order::Free => "",

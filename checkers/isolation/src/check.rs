@@ -1,4 +1,4 @@
-//! From a history to all that can be said of its isolation.
+//! Determines which isolation levels a history satisfies.
 
 use std::cell::OnceCell;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::orders::{self, Answer, Rule};
 use crate::weak::{self, Outcome, View};
 use crate::{justify, subhistory};
 
-/// What a history shows.
+/// The levels and anomalies of a history.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The levels that hold.
@@ -25,10 +25,10 @@ pub struct Report {
     pub violated: Levels,
     /// Each kind of anomaly, the worst first.
     pub anomalies: Vec<Anomaly>,
-    /// How many transactions were committed, as far as anybody saw.
+    /// The number of transactions known to have committed.
     pub committed: usize,
-    /// A serial order of these that explains every read, where there is one: the order of real time, if
-    /// [`Level::StrictSerializable`] holds. Given if it was asked for.
+    /// A serial order that explains every read, if one was requested and exists. It respects real time if
+    /// [`Level::StrictSerializable`] holds.
     pub order: Option<Vec<u32>>,
     /// Why some levels could not be decided.
     pub doubt: Option<Doubt>,
@@ -37,9 +37,9 @@ pub struct Report {
 /// Why a level could not be decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// There was no time.
+    /// The deadline passed.
     OutOfTime,
-    /// The history doesn't tell what was over before what.
+    /// The history has no real-time order.
     NoTimes,
     /// The search for an order of the writes exceeded its memory budget.
     Unordered,
@@ -82,7 +82,7 @@ pub(crate) fn check_requested(history: &History, requested: Levels, bounds: Boun
     }
 }
 
-/// Checks a history against some levels. What is cheap to know is told of the others, too.
+/// Checks the requested levels. Results for other levels are included where they are cheap.
 pub fn check_levels(history: &History, asked: Levels, limits: Limits, certify: bool) -> Report {
     check_within(history, asked, limits.into(), certify)
 }
@@ -123,7 +123,7 @@ impl Check<'_, '_> {
         !self.report.violated.has(level) && !self.report.holds.has(level)
     }
 
-    /// A level holds, with all that follows from it, but for what is violated without any cycle.
+    /// Records that a level and those it implies hold, unless it is already violated.
     fn holds(&mut self, level: Level) {
         if !self.report.violated.has(level) {
             self.report.holds = self.report.holds.or(level.implied());
@@ -133,7 +133,7 @@ impl Check<'_, '_> {
     fn cycles(&mut self, certify: bool) -> Result<(), OutOfTime> {
         let facts = self.facts;
         let history = facts.history;
-        // Who missed whom only matters to stronger levels.
+        // Anti-dependencies matter only above causal consistency.
         let weak = Level::Causal.implied();
         let whole = self.asked.iter().any(|level| !weak.has(level));
         let graph = match whole {
@@ -146,7 +146,7 @@ impl Check<'_, '_> {
         let reasons = ALL.and(Why::Session);
         let components = Components::new(&graph, reasons, timed);
         let clean = components.cycles == 0 && timed.is_none_or(|clock| !components.against_time(clock));
-        // Of a list only what nobody read is not in order, and a serial order does that.
+        // In lists only unread appends are unordered, and any serial order can order those.
         if clean && whole && (history.kind == Kind::ListAppend || facts.known_orders()) {
             self.holds(if history.timed { Level::StrictSerializable } else { Level::SessionSerializable });
             if certify && self.report.holds.has(Level::Serializable) {
@@ -157,7 +157,7 @@ impl Check<'_, '_> {
             let nodes = components.entangled(&graph, reasons, timed);
             drop(components);
             let tangle = Tangle::new(&graph, nodes, clock, self.limits.until);
-            // What mostly is so is asked first: then nothing that is worse than a write skew needs a look.
+            // Test the common case first: if snapshots hold, no anomaly is worse than write skew.
             let snapshots = whole && tangle.keeps_snapshots(history.timed)?;
             let orders = [Order::Free, Order::Session, Order::RealTime];
             let needed = self.asked.iter().map(Level::order).max().unwrap_or(Order::Free);
@@ -168,7 +168,7 @@ impl Check<'_, '_> {
         drop(graph);
         self.views()?;
         self.orders(certify)?;
-        // What is not ruled out by any anomaly of the weakest levels holds.
+        // The weakest levels hold unless an anomaly has ruled them out.
         for level in [Level::ReadUncommitted, Level::ReadCommitted, Level::CursorStability] {
             self.holds(level);
         }
@@ -182,8 +182,8 @@ impl Check<'_, '_> {
         Ok(())
     }
 
-    /// Looks for every shape of cycles that would violate more than is violated already. `snapshots`: whether
-    /// it is known that all cycles have anti-dependencies in a row. `missed`: whether the graph has any.
+    /// Searches for each cycle shape that would violate a further level. `snapshots`: every cycle is known to have
+    /// adjacent anti-dependencies. `has_anti`: the graph includes anti-dependencies.
     fn shapes(&mut self, tangle: &Tangle, order: Order, snapshots: bool, missed: bool) -> Result<(), OutOfTime> {
         const SHAPES: [(Shape, Phenomenon); 5] = [
             (Shape::Writes, Phenomenon::G0),
@@ -192,7 +192,7 @@ impl Check<'_, '_> {
             (Shape::Nonadjacent, Phenomenon::GNonadjacent),
             (Shape::Any, Phenomenon::G2Item),
         ];
-        // A group counts as its worst cycles.
+        // Each component is counted only under its worst shape.
         let whole = OnceCell::new();
         let whole = |node: u32| whole.get_or_init(|| tangle.whole(order)).of(node) as usize;
         let mut claimed = vec![false; tangle.graph.nodes() + 1];
@@ -208,8 +208,8 @@ impl Check<'_, '_> {
                 _ => tangle.groups(shape, order, &is_new)?,
             };
             if groups.is_empty() {
-                // Weaker levels were looked at before. Where a shape is not what a level is about, its absence
-                // proves nothing.
+                // Weaker levels were already checked. The absence of a shape proves a level only if that shape
+                // characterizes the level.
                 let proves = match shape {
                     Shape::Writes | Shape::Dependencies => order == Order::Free,
                     Shape::Single => order != Order::RealTime,
@@ -228,7 +228,7 @@ impl Check<'_, '_> {
         Ok(())
     }
 
-    /// Tells the smallest cycle of some groups.
+    /// Reports the smallest cycle in `groups`.
     fn cycle(&mut self, tangle: &Tangle, shape: Shape, order: Order, groups: &[Vec<u32>]) {
         // Small groups have small cycles.
         const TRIED: usize = 32;
@@ -297,7 +297,7 @@ impl Check<'_, '_> {
         Ok(())
     }
 
-    /// Decides what depends on the order of writes that nobody knows.
+    /// Decides the levels that depend on an unknown version order.
     fn orders(&mut self, certify: bool) -> Result<(), OutOfTime> {
         let facts = self.facts;
         if facts.known_orders() {
@@ -338,7 +338,7 @@ impl Check<'_, '_> {
         Ok(())
     }
 
-    /// How one transaction saw another: through reads and sessions.
+    /// A shortest path of read and session edges between two transactions.
     fn way(&mut self, from: u32, to: u32, sessions: bool) -> Cycle {
         let mut edges = Vec::new();
         Dependencies(self.facts).each_lasting(sessions, |from, to, why| edges.push((from, to, why)));
@@ -352,8 +352,8 @@ impl Check<'_, '_> {
     }
 }
 
-/// A serial order that real time agrees with: by the earliest end of whatever must come later. Who comes
-/// before somebody, in time or by dependency, has no later one than he.
+/// A serial order consistent with real time. Sorts by earliest reachable completion, which never decreases along a
+/// dependency or real-time edge.
 fn serial(facts: &Facts<'_>, components: &Components) -> Vec<u32> {
     let mut order = components.order();
     order.retain(|node| facts.committed.get(*node as usize).copied().unwrap_or(false));

@@ -1,12 +1,11 @@
-//! Strongly connected components, and with them the one question about real time that matters.
+//! Strongly connected components and real-time cycle detection.
 //!
-//! Components are found as in Pearce, *A space-efficient algorithm for finding strongly connected
-//! components* (Information Processing Letters 116, 2016): Tarjan's, with one number per node.
+//! Uses Pearce, *A space-efficient algorithm for finding strongly connected components* (Information Processing Letters
+//! 116, 2016): Tarjan's algorithm with one number per node.
 //!
-//! Real time needs no edges. If a cycle has two of them, from a to b and from c to d, then a was over
-//! before d began or c before b: one of the two closes a shorter cycle. So there is a cycle through
-//! real time exactly if somebody reaches, without it, a transaction that was over before he began;
-//! the earliest end that a node reaches comes out of the same walk.
+//! Real time needs no explicit edges. If a cycle has real-time edges a → b and c → d, then a → d or c → b also holds
+//! and closes a shorter cycle. So a real-time cycle exists exactly if a transaction reaches, through other edges, one
+//! that completed before it began. The same traversal computes each node's earliest reachable completion.
 
 use crate::graph::{Graph, Mask};
 use crate::history::NONE;
@@ -18,12 +17,12 @@ pub(crate) struct Clock<'a> {
     pub(crate) ends: &'a [u32],
 }
 
-/// What is known of a node.
+/// Per-node traversal state.
 #[derive(Clone, Copy, Debug, Default)]
 struct Mark {
-    /// 0: not yet seen. Afterwards its component: a node's is smaller than those of all that it reaches.
+    /// Zero if unvisited. After the traversal, the component number in topological order.
     component: u32,
-    /// The earliest end of what it reaches, itself included.
+    /// The earliest completion among reachable nodes, including this one.
     earliest: u32,
 }
 
@@ -36,7 +35,7 @@ pub(crate) struct Components {
 }
 
 impl Components {
-    /// Finds them, along the edges of some reasons. O(nodes + edges).
+    /// Finds the components over the edge kinds in `reasons`. O(nodes + edges).
     pub(crate) fn new(graph: &Graph, reasons: Mask, clock: Option<Clock<'_>>) -> Components {
         let nodes = graph.nodes();
         let mut marks: Vec<Mark> = match clock {
@@ -47,7 +46,7 @@ impl Components {
         let mut index = 1u32;
         let mut component = nodes as u32;
         let mut waiting: Vec<u32> = Vec::new();
-        // node, the place of its next edge, whether it is the first of its component so far
+        // (node, next edge index, whether the node is still a component root)
         let mut path: Vec<(u32, u32, bool)> = Vec::new();
         for start in 0..nodes as u32 {
             if marks[start as usize].component != 0 {
@@ -68,7 +67,7 @@ impl Components {
                     let other = marks[edge.to() as usize];
                     if other.component == 0 {
                         marks[at] = own;
-                        // Seen again when it is finished.
+                        // Revisit this edge once the child is finished.
                         *next -= 1;
                         marks[edge.to() as usize].component = index;
                         index += 1;
@@ -106,19 +105,19 @@ impl Components {
         Components { marks, cycles }
     }
 
-    /// A node's component, from 1. Who reaches another component has a smaller number.
+    /// A node's component. Numbers are at least 1 and in topological order.
     #[inline]
     pub(crate) fn of(&self, node: u32) -> u32 {
         self.marks[node as usize].component
     }
 
-    /// The earliest end of what a node reaches.
+    /// The earliest completion reachable from a node.
     #[inline]
     pub(crate) fn earliest(&self, node: u32) -> u32 {
         self.marks[node as usize].earliest
     }
 
-    /// Whether some node reaches one that was over before it began.
+    /// Whether some node reaches one that completed before it began.
     pub(crate) fn against_time(&self, clock: Clock<'_>) -> bool {
         clock.begins.iter().zip(&self.marks).any(|(begin, mark)| mark.earliest < *begin)
     }
@@ -130,8 +129,7 @@ impl Components {
         sizes
     }
 
-    /// The nodes so that each comes before those that it reaches, but for those of its component, which
-    /// stand together. O(nodes).
+    /// The nodes in topological order, with each component contiguous. O(nodes).
     pub(crate) fn order(&self) -> Vec<u32> {
         let mut places = self.sizes();
         let mut sum = 0;
@@ -152,7 +150,7 @@ impl Components {
         let sizes = self.sizes();
         let cyclic = |node: u32| sizes[self.of(node) as usize] > 1;
         let Some(clock) = clock else { return (0..graph.nodes() as u32).filter(|node| cyclic(*node)).collect() };
-        // The latest beginning of what reaches each node.
+        // The latest invocation among the nodes that reach each node.
         let mut latest = clock.begins.to_vec();
         let order = self.order();
         for members in order.chunk_by(|a, b| self.of(*a) == self.of(*b)) {

@@ -1,9 +1,8 @@
-//! Which kinds of cycles there are among entangled transactions, and the smallest of each.
+//! Classifies dependency cycles and finds the smallest of each kind.
 //!
-//! Kinds are told apart by how many anti-dependencies they have and whether two follow each other
-//! (Adya 1999, §4.2; Cerone and Gotsman, *Analysing Snapshot Isolation*, PODC 2016, theorem 10). Each
-//! question is about the components of a graph, but for cycles with just one anti-dependency: those need
-//! reachability, found for 64 transactions at a time.
+//! Cycles differ in their number of anti-dependencies and in whether two are adjacent (Adya 1999, §4.2; Cerone and
+//! Gotsman, *Analysing Snapshot Isolation*, PODC 2016, theorem 10). Most kinds reduce to strongly connected components.
+//! Cycles with exactly one anti-dependency need reachability, computed for 64 transactions at a time.
 
 use std::time::Instant;
 
@@ -21,11 +20,11 @@ pub(crate) enum Shape {
     Writes,
     /// No anti-dependency.
     Dependencies,
-    /// At most one.
+    /// At most one anti-dependency.
     Single,
-    /// No two in a row.
+    /// No adjacent anti-dependencies.
     Nonadjacent,
-    /// Any.
+    /// Any cycle.
     Any,
 }
 
@@ -36,22 +35,22 @@ pub(crate) struct Tangle {
     pub(crate) origin: Vec<u32>,
     begins: Vec<u32>,
     ends: Vec<u32>,
-    /// The same without neighbouring anti-dependencies.
+    /// The doubled graph whose paths have no adjacent anti-dependencies.
     apart: Graph,
-    /// The clock of a graph that has two nodes for each of these.
+    /// Node times for the doubled graphs.
     halved_begins: Vec<u32>,
     halved_ends: Vec<u32>,
     until: Option<Instant>,
 }
 
-/// The nodes and reasons of a cycle: each comes before the next, and the last before the first.
+/// The nodes of a cycle, each with the kind of its outgoing edge.
 pub(crate) type Cycle = Vec<(u32, Why)>;
 
-/// There was no time.
+/// The deadline passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OutOfTime;
 
-/// The reasons that a shape may have, in an order.
+/// The edge kinds allowed for a shape and an order.
 fn mask(shape: Shape, order: Order) -> Mask {
     let mask = match shape {
         Shape::Writes => Mask::of(&[Why::Write]),
@@ -60,7 +59,7 @@ fn mask(shape: Shape, order: Order) -> Mask {
     };
     match order {
         Order::Session => mask.and(Why::Session),
-        // Real time has sessions in it.
+        // Real-time order implies session order.
         Order::Free | Order::RealTime => mask,
     }
 }
@@ -69,12 +68,12 @@ fn mask(shape: Shape, order: Order) -> Mask {
 pub(crate) const EFFORT: u64 = 100_000_000;
 
 impl Tangle {
-    /// The graph between some nodes of another. The clock is that of the whole graph.
+    /// The subgraph induced by `nodes`. `clock` is indexed by the nodes of `whole`.
     pub(crate) fn new(whole: &Graph, nodes: Vec<u32>, clock: Clock<'_>, until: Option<Instant>) -> Tangle {
         let graph = whole.among(&nodes);
         let begins: Vec<u32> = nodes.iter().map(|node| clock.begins[*node as usize]).collect();
         let ends: Vec<u32> = nodes.iter().map(|node| clock.ends[*node as usize]).collect();
-        // Real time is no anti-dependency: it leads to the even node, from either.
+        // A real-time edge is not an anti-dependency, so it leads from either copy to the even one.
         let halved_begins = begins.iter().flat_map(|begin| [*begin, 0]).collect();
         let halved_ends = ends.iter().flat_map(|end| [*end, *end]).collect();
         let apart = graph.without_neighbours();
@@ -96,7 +95,7 @@ impl Tangle {
         }
     }
 
-    /// Who is entangled with whom, by cycles of any shape.
+    /// The strongly connected components over all dependency kinds.
     pub(crate) fn whole(&self, order: Order) -> Components {
         Components::new(&self.graph, mask(Shape::Any, order), None)
     }
@@ -110,9 +109,9 @@ impl Tangle {
         Ok(components.cycles == 0 && clock.is_none_or(|clock| !components.against_time(clock)))
     }
 
-    /// The nodes of each group that has cycles of a shape, ascending. With real time all are one group. Of
-    /// cycles with a single anti-dependency only some nodes are named, of groups for which `ask` says yes;
-    /// those may have no cycle without one.
+    /// The ascending nodes of each component with cycles of `shape`. Under real-time order they form one group. For a
+    /// single anti-dependency, returns only some nodes of the groups that `include` accepts; those groups must have no
+    /// cycle without an anti-dependency.
     pub(crate) fn groups(
         &self,
         shape: Shape,
@@ -145,7 +144,7 @@ impl Tangle {
         let clock = clock.filter(|_| order == Order::RealTime);
         let components = Components::new(graph, reasons, clock);
         if let Some(clock) = clock {
-            // Those from whom a cycle can be closed.
+            // Nodes from which a real-time cycle starts.
             let late = |node: &u32| components.earliest(*node) < clock.begins[*node as usize];
             let late: Vec<u32> = (0..graph.nodes() as u32).filter(late).collect();
             let late: Vec<u32> = late.into_iter().map(|node| if halved { node / 2 } else { node }).collect();
@@ -168,13 +167,13 @@ impl Tangle {
         Ok(groups)
     }
 
-    /// Some nodes of a group that were missed by somebody who depends on them. The group has no cycle of
-    /// dependencies alone.
+    /// Some nodes whose write was missed by a transaction that depends on them. `group` must have no cycle without an
+    /// anti-dependency.
     fn with_single(&self, group: &[u32], order: Order) -> Result<Vec<u32>, OutOfTime> {
         let graph = self.graph.among(group);
         let reasons = mask(Shape::Dependencies, order);
         let sorted = Components::new(&graph, reasons, None).order();
-        // who was missed, and by whom
+        // Anti-dependencies as (writer, reader).
         let mut missed: Vec<(u32, u32)> = Vec::new();
         for reader in 0..graph.nodes() as u32 {
             let others = graph.from(reader).iter().filter(|edge| edge.why() == Why::Anti);
@@ -242,7 +241,7 @@ impl Tangle {
         found.map(|cycle| cycle.into_iter().map(|(node, why)| (origin(node), why)).collect())
     }
 
-    /// The graph whose ways have at most one anti-dependency: node 2n is n before it, 2n + 1 is n after it.
+    /// The graph whose paths have at most one anti-dependency: node 2n is n before that edge, 2n + 1 is n after it.
     fn layers(&self) -> Graph {
         let graph = &self.graph;
         let mut edges = Vec::with_capacity(graph.size() * 2);
@@ -260,22 +259,22 @@ impl Tangle {
     }
 }
 
-/// How a way closes a cycle.
+/// How a path closes into a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
-    /// It is back where it began.
+    /// The path returns to its start.
     Here,
-    /// Real time leads from its end to its beginning.
+    /// A real-time edge leads from the path's end to its start.
     InTime,
 }
 
-/// Breadth-first searches for a way back, ever deeper.
+/// Breadth-first cycle search with an increasing depth limit.
 pub(crate) struct Walk<'a> {
     graph: &'a Graph,
     reasons: Mask,
     starts: &'a [u32],
     effort: &'a mut u64,
-    /// By whom each node was reached and why, and in which search.
+    /// Per node: (parent, edge kind, number of the search that reached it).
     from: Vec<(u32, Why, u32)>,
     search: u32,
     deadline: Deadline,
@@ -292,8 +291,8 @@ impl<'a> Walk<'a> {
         Walk { deadline: Deadline::new(until), ..self }
     }
 
-    /// The shortest cycle through a start: tiny ones are looked for everywhere first, then any, which is made
-    /// shorter for as long as there is effort left.
+    /// The shortest cycle through a start node. Tries lengths up to 4 everywhere first, then finds any cycle and
+    /// improves on it while the budget lasts.
     pub(crate) fn shortest(mut self, closes: impl Fn(u32, u32) -> Option<Close>) -> Option<Cycle> {
         let starts = self.starts;
         for most in 2..=4 {
@@ -317,7 +316,7 @@ impl<'a> Walk<'a> {
         best
     }
 
-    /// A cycle through a start of at most so many nodes.
+    /// A cycle through `start` with at most `max_len` nodes.
     fn back(
         &mut self,
         start: u32,

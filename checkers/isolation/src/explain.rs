@@ -1,4 +1,4 @@
-//! Anomalies in words: who the transactions are, and what each of them shows.
+//! Renders anomalies as text and diagrams.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,19 @@ use crate::anomaly::{Anomaly, Because, Evidence, Link};
 use crate::history::{Kind, NONE};
 use crate::read::{Read, short};
 
-/// From which transaction of a drawing to which something leads, and why.
+/// A diagram edge: (source, target, label).
 pub type Arrow = (usize, usize, String);
 
-/// Tells anomalies of one history.
+/// Explains the anomalies of one history.
 pub struct Story<'a, 'h> {
     read: &'a Read<'h>,
-    /// Where a transaction stands, as `lines 4 to 9`.
+    /// Formats a transaction's location, such as `lines 4 to 9`.
     place: &'a dyn Fn(u32) -> String,
-    /// What it did, as it is written.
+    /// Formats a transaction's micro-operations.
     words: &'a dyn Fn(u32) -> String,
 }
 
-/// A key or the like: without quotes or colons, if it has some.
+/// Formats a value without quotes or a keyword's colon.
 fn word(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
@@ -30,19 +30,19 @@ fn word(value: &Value) -> String {
     }
 }
 
-/// An anomaly in words.
+/// A rendered anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// In one line.
+    /// A one-line summary.
     pub headline: String,
-    /// The transactions, then what they show.
+    /// The transactions, followed by the steps of the proof.
     pub lines: Vec<String>,
     /// The transactions, in the order of the history.
     pub transactions: Vec<u32>,
 }
 
 impl<'a, 'h> Story<'a, 'h> {
-    /// Where transactions stand and what they did is said by the caller.
+    /// Creates an explainer with callbacks that locate and describe a transaction.
     pub fn new(read: &'a Read<'h>, place: &'a dyn Fn(u32) -> String, words: &'a dyn Fn(u32) -> String) -> Self {
         Story { read, place, words }
     }
@@ -90,8 +90,7 @@ impl<'a, 'h> Story<'a, 'h> {
         format!("{verb} of {} to {}", self.value(version), self.key_of(version))
     }
 
-    /// A cycle as a drawing: the names of its transactions, as in what is told, and from which to which of
-    /// them something leads, and why.
+    /// The nodes and edges of a cycle's diagram. Node names match the text explanation.
     pub fn draw(&self, anomaly: &Anomaly) -> Option<(Vec<String>, Vec<Arrow>)> {
         let Evidence::Cycle(links) = &anomaly.evidence else { return None };
         let names = (1..=links.len()).map(|number| format!("T{number}")).collect();
@@ -109,10 +108,10 @@ impl<'a, 'h> Story<'a, 'h> {
         Some((names, links.iter().enumerate().map(edge).collect()))
     }
 
-    /// Tells an anomaly.
+    /// Explains an anomaly.
     pub fn tell(&self, anomaly: &Anomaly) -> Told {
         let transactions = anomaly.evidence.transactions(&self.read.history.writer);
-        // Those of a cycle are numbered as it goes, whoever else is needed after them.
+        // Number the cycle's transactions first, in cycle order, then any witnesses.
         let mut numbered: Vec<u32> = match &anomaly.evidence {
             Evidence::Cycle(links) => links.iter().map(|link| link.from).collect(),
             Evidence::Read { reader, .. } => vec![*reader],
@@ -132,7 +131,7 @@ impl<'a, 'h> Story<'a, 'h> {
             place.map_or_else(|| "nobody".to_string(), |place| format!("T{}", place + 1))
         };
         let mut lines: Vec<String> = Vec::new();
-        // Long cycles are told by their steps alone.
+        // Limit the number of transactions described for long cycles.
         const MOST: usize = 12;
         for transaction in numbered.iter().take(MOST) {
             let (words, place) = ((self.words)(*transaction), (self.place)(*transaction));

@@ -1,5 +1,4 @@
-//! What transactions saw and left behind: external reads, final writes, and who follows whom in each
-//! key's order of versions.
+//! Facts derived from a history: external reads, final writes and each key's version order.
 
 use std::ops::Range;
 
@@ -16,10 +15,10 @@ pub(crate) struct Touch {
     pub(crate) version: u32,
 }
 
-/// Stands where a transaction did not read a key.
+/// Marks a key that a transaction did not read.
 pub(crate) const UNREAD: u32 = NONE - 1;
 
-/// Touches of each transaction, in rows.
+/// The accesses of each transaction, in compressed rows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rows {
     first: Vec<u32>,
@@ -38,19 +37,19 @@ impl Rows {
         self.touches.push(touch);
     }
 
-    /// Where the next touch will stand.
+    /// The index of the next entry.
     #[inline]
     pub(crate) fn place(&self) -> u32 {
         self.touches.len() as u32
     }
 
-    /// Gives the touch at a place another version.
+    /// Replaces the version of an entry.
     #[inline]
     pub(crate) fn replace(&mut self, place: u32, version: u32) {
         self.touches[place as usize].version = version;
     }
 
-    /// All touches, whosever they are.
+    /// The entries of all transactions.
     pub(crate) fn all(&self) -> &[Touch] {
         &self.touches
     }
@@ -60,7 +59,7 @@ impl Rows {
         self.first.push(self.touches.len() as u32);
     }
 
-    /// Ends a row whose touches are to stand in the order of their keys.
+    /// Ends the current row and sorts it by key.
     #[inline]
     pub(crate) fn end_sorted(&mut self) {
         let from = self.first.last().map_or(0, |first| *first as usize);
@@ -70,7 +69,7 @@ impl Rows {
         self.end();
     }
 
-    /// Where the touches of up to `count` transactions, from `first` on, are among [`Rows::all`].
+    /// The range of [`Rows::all`] that covers up to `count` transactions from `first`.
     #[inline]
     pub(crate) fn range(&self, first: u32, count: usize) -> Range<usize> {
         let end = (first as usize + count).min(self.first.len() - 1);
@@ -84,33 +83,32 @@ impl Rows {
     }
 }
 
-/// Several committed writes of a key that nobody read, so that only what came before all of them is
-/// known. Two nodes of the graph stand for them: what leads to the first leads to all but `updater`, what
-/// leads to the second leads to `updater`.
+/// Committed writes of a key whose relative order is unknown. Two proxy nodes represent them in the graph: the first
+/// leads to all writers except `updater`, the second to `updater`.
 #[derive(Clone, Debug)]
 pub(crate) struct Tail {
     pub(crate) key: u32,
     /// The last version that was read; [`NONE`] if the key was never seen with one.
     pub(crate) after: u32,
-    /// The versions, none of them its transaction's former.
+    /// The versions. Each is its transaction's final write of the key.
     pub(crate) versions: Vec<u32>,
-    /// One of them whose transaction read `after`, so that it may not be said to have missed its own.
+    /// A version whose writer read `after`. Kept separate so that the writer gets no anti-dependency on itself.
     pub(crate) updater: u32,
 }
 
-/// A history seen so.
+/// The facts derived from one history.
 #[derive(Clone, Debug)]
 pub(crate) struct Facts<'h> {
     pub(crate) history: &'h History,
-    /// Whether each transaction was committed, as far as anybody saw.
+    /// Whether each transaction is known to have committed.
     pub(crate) committed: Vec<bool>,
-    /// What committed transactions read and had not written themselves.
+    /// The external reads of committed transactions.
     pub(crate) reads: Rows,
     /// Parallel to `reads`: the writer of the version read; [`NONE`] if there is none or it did not commit.
     pub(crate) sources: Vec<u32>,
-    /// The last version that committed transactions gave to each key that they wrote.
+    /// The final write of each key by each committed transaction.
     pub(crate) writes: Rows,
-    /// Which committed version follows each, where that is known.
+    /// The committed successor of each version, if known.
     pub(crate) next: Vec<u32>,
     /// The first committed version of each key, where that is known.
     pub(crate) first: Vec<u32>,
@@ -120,14 +118,14 @@ pub(crate) struct Facts<'h> {
     pub(crate) assumed: Vec<(u32, u32)>,
     /// Each version's position in the longest list read of its key; [`NONE`] if it is in no such list.
     pub(crate) positions: Vec<u32>,
-    /// Who read the longest list of each key, and so shows its order; [`NONE`] if nobody did.
+    /// The reader of each key's longest list, which proves its order, or [`NONE`].
     pub(crate) witness: Vec<u32>,
-    /// What is wrong without any cycle.
+    /// Anomalies found without the main cycle search.
     pub(crate) anomalies: Vec<Anomaly>,
 }
 
 impl<'h> Facts<'h> {
-    /// Who wrote a version.
+    /// The writer of a version.
     #[inline]
     pub(crate) fn writer(&self, version: u32) -> u32 {
         self.history.writer[version as usize]
@@ -208,7 +206,7 @@ impl<'h> Facts<'h> {
         self.history.len() + self.tails.len() * 2
     }
 
-    /// Who of each session comes next after whom: only those of which it is known when they took effect.
+    /// Emits session-order edges. Indeterminate transactions have no successor, since they may take effect later.
     pub(crate) fn each_session(&self, mut tell: impl FnMut(u32, u32)) {
         let mut last = vec![NONE; self.history.sessions as usize];
         for (at, transaction) in self.history.transactions.iter().enumerate() {
@@ -229,7 +227,7 @@ impl<'h> Facts<'h> {
 /// The dependencies of a history whose versions' order is known, and its sessions.
 pub(crate) struct Dependencies<'f, 'h>(pub(crate) &'f Facts<'h>);
 
-/// Those of them that no order of versions takes back, and its sessions: all that levels up to causal are about.
+/// Session edges and the dependencies that hold under every version order. These suffice for levels up to causal.
 pub(crate) struct Lasting<'f, 'h>(pub(crate) &'f Facts<'h>);
 
 impl Edges for Lasting<'_, '_> {
@@ -270,7 +268,7 @@ impl Edges for Dependencies<'_, '_> {
             if tail.after != NONE {
                 let writer = facts.writer(tail.after);
                 if tail.versions.iter().any(|version| facts.writer(*version) == writer) {
-                    // It wrote again, and doesn't come after itself.
+                    // The writer is also in the tail, so the proxies would create a self-cycle.
                     tail.versions.iter().for_each(|version| tell(writer, facts.writer(*version), Why::Write));
                 } else {
                     tell(writer, others, Why::Write);
@@ -286,7 +284,7 @@ impl Edges for Dependencies<'_, '_> {
 }
 
 impl Dependencies<'_, '_> {
-    /// Tells what can't be taken back by any order of versions: who read and overwrote whom.
+    /// Emits the read and write dependencies that hold under every version order.
     pub(crate) fn each_lasting(&self, sessions: bool, mut tell: impl FnMut(u32, u32, Why)) {
         let facts = self.0;
         for (version, next) in facts.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
@@ -313,14 +311,14 @@ impl Dependencies<'_, '_> {
         }
     }
 
-    /// Who read the last known version of a key missed all that came after it.
+    /// Emits anti-dependencies from readers of a key's last ordered version to its tail.
     fn readers_of_tails(&self, mut tell: impl FnMut(u32, u32, Why)) {
         let facts = self.0;
         let mut tail_of = vec![NONE; facts.history.keys as usize];
         for (number, tail) in facts.tails.iter().enumerate() {
             tail_of[tail.key as usize] = number as u32;
         }
-        // Who looked last whether it writes a tail's key.
+        // The latest transaction scanned that writes each tail's key.
         let mut writes = vec![NONE; facts.tails.len()];
         for at in (0..facts.history.len() as u32).filter(|at| facts.committed[*at as usize]) {
             for write in facts.writes.of(at) {
@@ -337,7 +335,7 @@ impl Dependencies<'_, '_> {
                 if tail.updater != NONE && facts.writer(tail.updater) == at {
                     tell(at, others, Why::Anti);
                 } else if writes[tail_of[read.key as usize] as usize] == at {
-                    // Another updater of the same version, which is a lost update and told as such.
+                    // A second updater of the same version, already reported as a lost update.
                     if tail.updater != NONE {
                         tell(at, others + 1, Why::Anti);
                     }

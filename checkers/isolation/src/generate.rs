@@ -1,5 +1,5 @@
-//! Labelled histories from a seed: clients of a simulated database that keeps a level and no more, with an
-//! anomaly planted where one is asked for.
+//! Generates seeded histories from a simulated database with a given isolation level, optionally with a planted
+//! anomaly.
 
 use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
@@ -8,13 +8,13 @@ use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
 use crate::notation::{self, Names};
 use crate::planted::{PLANTED, Planted};
 
-/// What a generated history is like.
+/// Parameters of a generated history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// What transactions do.
+    /// The data type that transactions access.
     pub kind: Kind,
-    /// What the database keeps: [`Level::StrictSerializable`], [`Level::SnapshotIsolation`] (with fresh
-    /// snapshots) or [`Level::ReadCommitted`].
+    /// The database's level: [`Level::StrictSerializable`], [`Level::SnapshotIsolation`] (with fresh snapshots) or
+    /// [`Level::ReadCommitted`].
     pub level: Level,
     /// How many transactions.
     pub transactions: u32,
@@ -32,11 +32,11 @@ pub struct Options {
     pub skew: f64,
     /// The share of transactions that are aborted for no reason.
     pub aborted: f64,
-    /// The share of those whose end nobody learns. About half of them take effect.
+    /// The share of indeterminate transactions. About half of them take effect.
     pub indeterminate: f64,
-    /// Whether the database tells when it committed each.
+    /// Whether the database reports commit timestamps.
     pub commits: bool,
-    /// What is wrong with it: the name of one of [`PLANTED`].
+    /// The anomaly to plant, by its name in [`PLANTED`].
     pub anomaly: Option<String>,
 }
 
@@ -61,26 +61,26 @@ impl Default for Options {
     }
 }
 
-/// The levels that the simulated database can keep.
+/// The levels that the simulated database supports.
 pub const LEVELS: [Level; 3] = [Level::StrictSerializable, Level::SnapshotIsolation, Level::ReadCommitted];
 
-/// How many writes a key may have at most: room is kept for all of them.
+/// Maximum writes per key. Space for them is preallocated.
 const MOST_WRITES: u32 = 10_000;
 
 /// A transaction in progress.
 #[derive(Clone, Copy)]
 struct Open {
     number: u32,
-    /// Where its steps are.
+    /// The start of the transaction's range of steps.
     from: u32,
     to: u32,
-    /// How many writes had been committed when it began.
+    /// The commit counter when the transaction began.
     snapshot: u32,
 }
 
 /// A key's committed versions.
 struct Key {
-    /// Where its elements are.
+    /// The start of the key's range of elements.
     from: u32,
     length: u32,
     /// How many transactions have written it, or are about to.
@@ -94,7 +94,7 @@ struct Database<'o> {
     keys: Vec<Key>,
     /// The keys in use.
     active: Vec<u32>,
-    /// The chances of the keys in use, summed up.
+    /// Cumulative weights of the active keys.
     chances: Vec<f64>,
     /// Per element: when it was committed.
     committed: Vec<u32>,
@@ -112,7 +112,7 @@ pub struct Generated {
     pub planted: Option<(u32, Level)>,
 }
 
-/// Generates a history: a function of the seed and the options. The error says what can't be had.
+/// Generates a history deterministically. Fails on unsupported options.
 pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
     if !LEVELS.contains(&options.level) {
         let names: Vec<&str> = LEVELS.iter().map(|level| level.name()).collect();
@@ -186,11 +186,11 @@ impl Database<'_> {
         let clients = self.options.clients.max(1);
         let mut sessions: Vec<u32> = (0..clients).collect();
         let mut open: Vec<Option<Open>> = vec![None; clients as usize];
-        // Those that are planted count, too.
+        // Planted transactions count towards the total.
         let own = planted.and_then(|planted| notation::parse(planted.transactions).ok()).map_or(0, |own| own.len());
         let mut left = self.options.transactions.saturating_sub(own as u32);
         let mut busy = 0;
-        // In the middle third, where there is much around it.
+        // Plant in the middle third, surrounded by other transactions.
         let planted_at = left / 3 + self.decide(0, 0, 0).below(u64::from(left / 3 + 1)) as u32;
         let (mut planted, mut place) = (planted, None);
         let mut turn = 0;
@@ -247,7 +247,7 @@ impl Database<'_> {
         self.entries += 1;
         let open = Open { number, from, to: from + steps, snapshot: self.commits };
         if self.options.level == Level::ReadCommitted {
-            // What is read before the first write is read at once, the rest at the end.
+            // Reads before the first write execute now, the others at commit.
             for at in open.from..open.to {
                 match self.builder.steps()[at as usize].what {
                     What::Unseen => self.read(open, at, self.commits),
@@ -281,7 +281,7 @@ impl Database<'_> {
         self.builder.steps()[at as usize].what = what;
     }
 
-    /// Ends a transaction. Whether nobody learns how.
+    /// Completes a transaction. Returns whether its outcome is indeterminate.
     fn finish(&mut self, open: Open) -> bool {
         let now = self.entries;
         self.entries += 1;
@@ -331,7 +331,7 @@ impl Database<'_> {
         unknown
     }
 
-    /// Plants an anomaly: transactions of sessions of their own, on keys of their own.
+    /// Plants an anomaly using fresh sessions and keys.
     fn plant(&mut self, planted: &Planted) {
         let noted = notation::parse(planted.transactions).unwrap_or_default();
         let mut names = Names::default();
@@ -350,7 +350,7 @@ impl Database<'_> {
         }
         self.sessions += sessions.len() as u32;
         self.entries += noted.iter().map(|noted| noted.end + 1).max().unwrap_or(0);
-        // Nobody else uses these keys, but numbers go on.
+        // Placeholders keep the key indices aligned.
         for _ in keys..self.builder.keys() {
             self.keys.push(Key { from: 0, length: 0, planned: 0 });
         }

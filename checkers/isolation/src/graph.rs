@@ -1,28 +1,28 @@
-//! Graphs of who comes before whom, in compressed rows.
+//! Dependency graphs in compressed sparse row form.
 
 use crate::history::NONE;
 
-/// Why one transaction comes before another.
+/// The kind of an edge between transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Why {
-    /// The other overwrote, or appended after, what it wrote (Adya's write dependency, ww).
+    /// The target overwrote or appended after the source's write (Adya's write dependency, ww).
     Write = 0,
-    /// The other read what it wrote (read dependency, wr).
+    /// The target read the source's write (read dependency, wr).
     Read = 1,
-    /// The other overwrote what it had read (anti-dependency, rw).
+    /// The target overwrote a version that the source read (anti-dependency, rw).
     Anti = 2,
-    /// Both are of one session, in this order.
+    /// The source precedes the target in their session.
     Session = 3,
-    /// It was over before the other began.
+    /// The source completed before the target began.
     RealTime = 4,
-    /// A level allows no other order: somebody who saw both read the other's version.
+    /// The level forces this order: a reader that observed both read the target's version.
     Forced = 5,
-    /// None of its own: goes on from a node that stands for several transactions.
+    /// Continues an edge through a proxy node that represents several transactions.
     Via = 6,
 }
 
-/// A set of reasons.
+/// A set of edge kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mask(u8);
 
@@ -47,7 +47,7 @@ impl Mask {
     }
 }
 
-/// An edge's end, and its reason in the low bits.
+/// An edge's target, with its kind in the low three bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Edge(u32);
 
@@ -73,9 +73,9 @@ impl Edge {
     }
 }
 
-/// Something that can tell its edges twice: once to be counted, once to be kept.
+/// A repeatable source of edges. A graph iterates it once to count and once to store.
 pub(crate) trait Edges {
-    /// Tells each edge: from, to, why.
+    /// Emits each edge as (from, to, kind).
     fn each(&self, tell: impl FnMut(u32, u32, Why));
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct Graph {
 }
 
 impl Graph {
-    /// Builds it in two passes over its edges. Edges from a node to itself are left out.
+    /// Builds a graph in two passes, omitting self-loops.
     pub(crate) fn new(nodes: usize, edges: &impl Edges) -> Graph {
         assert!(nodes <= MOST, "more than {MOST} nodes");
         let mut first = vec![0u32; nodes + 1];
@@ -137,7 +137,7 @@ impl Graph {
         &self.edges[self.first[node as usize] as usize..self.first[node as usize + 1] as usize]
     }
 
-    /// The graph between some of its nodes, which are numbered anew in the order given.
+    /// The subgraph induced by `nodes`, renumbered in the given order.
     pub(crate) fn among(&self, nodes: &[u32]) -> Graph {
         let mut number = vec![NONE; self.nodes()];
         for (at, node) in nodes.iter().enumerate() {
@@ -154,8 +154,8 @@ impl Graph {
         Graph { first, edges }
     }
 
-    /// The graph whose ways are those of this one that never take two anti-dependencies in a row: node
-    /// 2n is n after anything else, node 2n + 1 is n after an anti-dependency.
+    /// The graph of paths without adjacent anti-dependencies. Node 2n + 1 is n reached by an anti-dependency; node 2n
+    /// is n reached otherwise.
     pub(crate) fn without_neighbours(&self) -> Graph {
         let mut first = Vec::with_capacity(self.nodes() * 2 + 1);
         let mut edges = Vec::with_capacity(self.size() * 2);

@@ -1,34 +1,33 @@
-//! Histories of transactions as the engine takes them: numbers in flat arrays.
+//! Transaction histories encoded as integers in flat arrays.
 //!
-//! Keys are numbered, and so are *versions*: a version is one value that one key was given, or that
-//! somebody claims to have read of it. Who writes each value of a key at most once lets every read
-//! name its writer; everything here rests on that, and [`Builder::finish`] refuses histories that
-//! don't ([`Reused`]). [`decide`](crate::decide()) handles those by trying each possible writer.
+//! Keys and *versions* are numbered. A version is one value written to, or read from, one key. The analysis requires
+//! unique writes, so that every read identifies its writer; [`Builder::finish`] rejects other histories with
+//! [`Reused`]. [`decide`](crate::decide()) handles those by trying each possible writer.
 
 use std::ops::Range;
 
 use duress_checker_api::isolation::KeyOrder;
 
-/// No transaction, no version: the largest number.
+/// The sentinel for an absent transaction or version.
 pub const NONE: u32 = u32::MAX;
 
-/// What transactions do to keys.
+/// The data type that transactions access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// They append elements to lists and read whole lists. What is read tells the order of the appends.
+    /// Lists, which are appended to and read whole. Reads reveal the order of appends.
     ListAppend,
-    /// They write and read registers. The order of the writes has to be inferred.
+    /// Registers. The order of writes must be inferred.
     Register,
 }
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was committed.
+    /// The transaction committed.
     Committed,
-    /// It was aborted: nobody may see what it did.
+    /// The transaction aborted, so its writes must not be visible.
     Aborted,
-    /// Nobody knows. It was committed if somebody saw what it did.
+    /// Indeterminate. The transaction counts as committed if its writes were observed.
     Unknown,
 }
 
@@ -37,45 +36,45 @@ pub enum End {
 pub struct Step {
     /// The key.
     pub key: u32,
-    /// What was done to it.
+    /// The access to the key.
     pub what: What,
 }
 
-/// What a micro-operation did.
+/// The access that a micro-operation performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
     /// Wrote, or appended, this version.
     Write(u32),
     /// Read a register: this version, or [`NONE`] where it was still unset.
     Read(u32),
-    /// Read a list: these of [`History::elements`].
+    /// Read a list, stored as a range of [`History::elements`].
     List {
-        /// The first element's place.
+        /// The index of the first element.
         from: u32,
-        /// How many there are.
+        /// The number of elements.
         length: u32,
     },
-    /// Read, and nobody knows what.
+    /// A read with an unknown result.
     Unseen,
 }
 
-/// A transaction's circumstances.
+/// A transaction's session, outcome and timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Whose it is. A session's transactions follow each other in the order in which they are here.
+    /// The session. Session order is the order in the history.
     pub session: u32,
-    /// How it ended.
+    /// The outcome.
     pub end: End,
-    /// When it was asked for, as a position in the history.
+    /// The history position of the invocation.
     pub invoked: u32,
-    /// When its end was known; [`NONE`] if it never was, or if it may take effect later.
+    /// The position of the completion, or [`NONE`] if there is none or the transaction may take effect later.
     pub completed: u32,
 }
 
 /// A history of transactions.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// What they do.
+    /// The data type accessed.
     pub kind: Kind,
     /// The transactions, in the order of their invocations.
     pub transactions: Vec<Transaction>,
@@ -86,16 +85,15 @@ pub struct History {
     pub elements: Vec<u32>,
     /// How many keys there are.
     pub keys: u32,
-    /// Who wrote each version; [`NONE`] if nobody did.
+    /// The writer of each version, or [`NONE`].
     pub writer: Vec<u32>,
     /// The key of each version.
     pub key_of: Vec<u32>,
     /// How many sessions there are.
     pub sessions: u32,
-    /// Whether the positions tell which transaction was over before which began.
+    /// Whether positions reflect real-time order.
     pub timed: bool,
-    /// When each transaction was committed by the database's own account, larger numbers later; [`i64::MIN`]
-    /// where it doesn't say. Empty if it never does.
+    /// The database's commit timestamp for each transaction, or [`i64::MIN`] if missing. Empty if there are none.
     pub commits: Vec<i64>,
     /// The assumption about the version order of registers.
     pub(crate) key_order: KeyOrder,
@@ -123,7 +121,7 @@ impl History {
         self.transactions.len()
     }
 
-    /// Whether there are none.
+    /// Whether the history has no transactions.
     pub fn is_empty(&self) -> bool {
         self.transactions.is_empty()
     }
@@ -159,32 +157,32 @@ impl History {
         &self.elements[from as usize..from as usize + length as usize]
     }
 
-    /// Whether the database says that `earlier` was committed before `later`.
+    /// Whether the commit timestamps order `earlier` before `later`.
     #[inline]
     pub fn committed_before(&self, earlier: u32, later: u32) -> bool {
         let at = |transaction: u32| self.commits.get(transaction as usize).copied().unwrap_or(i64::MIN);
         i64::MIN < at(earlier) && at(earlier) < at(later)
     }
 
-    /// Whether `earlier` was over before `later` began.
+    /// Whether `earlier` completed before `later` began.
     #[inline]
     pub fn precedes(&self, earlier: u32, later: u32) -> bool {
         self.timed && self.transactions[earlier as usize].completed < self.transactions[later as usize].invoked
     }
 }
 
-/// A value that a key was given twice, so that nobody can tell who saw which.
+/// A value written to a key twice, which makes reads ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reused {
     /// The version.
     pub version: u32,
-    /// Who wrote it first.
+    /// The first writer.
     pub first: u32,
-    /// Who did again; perhaps the same.
+    /// The second writer, which may be the same transaction.
     pub again: u32,
 }
 
-/// Puts a history together, transaction by transaction.
+/// Builds a history one transaction at a time.
 #[derive(Clone, Debug)]
 pub struct Builder {
     history: History,
@@ -246,7 +244,7 @@ impl Builder {
         self.step(key, What::List { from, length: versions.len() as u32 });
     }
 
-    /// Where the next elements will stand.
+    /// The storage for list elements.
     pub fn elements(&mut self) -> &mut Vec<u32> {
         &mut self.history.elements
     }
@@ -273,7 +271,7 @@ impl Builder {
         self.history.first.push(self.history.steps.len() as u32);
     }
 
-    /// Notes when the transaction of a number was committed by the database's own account.
+    /// Records a transaction's commit timestamp.
     pub fn committed(&mut self, number: u32, at: i64) {
         let commits = &mut self.history.commits;
         commits.resize(commits.len().max(number as usize + 1), i64::MIN);
@@ -285,7 +283,7 @@ impl Builder {
         self.history.transactions.len()
     }
 
-    /// Whether none was.
+    /// Whether no transaction has been added.
     pub fn is_empty(&self) -> bool {
         self.history.transactions.is_empty()
     }

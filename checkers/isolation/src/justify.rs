@@ -1,4 +1,4 @@
-//! What operations show each step of a cycle.
+//! Finds the operations that justify each edge of a cycle.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use crate::history::{End, Kind, NONE, What};
 use crate::weak::Forced;
 use crate::weak::causal::Past;
 
-/// A cycle as links between transactions, nodes that stand for several left out.
+/// Converts a cycle to edges with evidence, omitting proxy nodes.
 pub(crate) fn links(facts: &Facts<'_>, forced: &[Forced], cycle: &Cycle) -> Vec<Link> {
     let transactions = facts.history.len() as u32;
     let steps: Vec<(u32, Why)> = cycle.iter().copied().filter(|(node, _)| *node < transactions).collect();
@@ -26,7 +26,7 @@ pub(crate) fn links(facts: &Facts<'_>, forced: &[Forced], cycle: &Cycle) -> Vec<
     steps.iter().enumerate().map(link).collect()
 }
 
-/// Why one transaction comes before another, if it does so for a reason of this kind. `forced` is sorted by its ends.
+/// The evidence for an edge of the given kind. `forced` must be sorted by (from, to).
 fn because(facts: &Facts<'_>, forced: &[Forced], from: u32, to: u32, why: Why) -> Because {
     let found = match why {
         Why::Write | Why::Via => overwrote(facts, from, to),
@@ -59,7 +59,7 @@ fn overwrote(facts: &Facts<'_>, from: u32, to: u32) -> Option<Because> {
     })
 }
 
-/// Who has seen that a version was written over; [`NONE`] if only commit timestamps say so.
+/// The reader that proves a version was overwritten, or [`NONE`] if only commit timestamps do.
 fn witness(facts: &Facts<'_>, key: u32, earlier: u32) -> u32 {
     let (history, longest) = (facts.history, facts.witness[key as usize]);
     let saw = |reader: u32| {
@@ -100,7 +100,7 @@ fn in_tail(facts: &Facts<'_>, key: u32, after: u32, writer: u32) -> Option<u32> 
     (facts.positions[version as usize] == NONE).then_some(version)
 }
 
-/// What a cycle is called, and which order it needs.
+/// The phenomenon of a cycle, and the order that it relies on.
 pub(crate) fn name(links: &[Link]) -> (Phenomenon, Order) {
     let reasons: Vec<Why> = links.iter().map(|link| link.because.why()).collect();
     let has = |why: Why| reasons.contains(&why);
@@ -122,7 +122,7 @@ pub(crate) fn name(links: &[Link]) -> (Phenomenon, Order) {
     (phenomenon, order)
 }
 
-/// The evidence that a reader saw a writer, and read a key of his as it was before any write.
+/// The evidence that a reader observed a writer but read the initial state of a key that it wrote.
 pub(crate) fn before_all(facts: &Facts<'_>, reader: u32, writer: u32, key: u32, way: Cycle) -> Evidence {
     let missed = facts.writes.of(writer).iter().find(|write| write.key == key).map_or(NONE, |write| write.version);
     let way = if facts.history.kind == Kind::ListAppend { through_lists(facts, writer, reader) } else { way };

@@ -1,10 +1,9 @@
-//! Which isolation a history of transactions shows.
+//! Checks the isolation levels of transaction histories.
 //!
-//! Histories go in as numbers in flat arrays ([`History`]; [`read()`] makes them of operations), and a
-//! [`Report`] comes out: the strongest levels that hold, the weakest that are violated, and each kind of
-//! anomaly with its smallest instance, every step of which is shown by operations.
+//! [`read()`] encodes operations as a [`History`]. Checking produces a [`Report`] with the strongest levels that hold,
+//! the weakest that are violated, and the smallest instance of each anomaly, with evidence for every step.
 //!
-//! This crate knows nothing of files, of how a history came about, or of how a report is shown.
+//! The crate performs no file IO and does not depend on how a history was produced or a report is displayed.
 
 mod accesses;
 mod anomaly;

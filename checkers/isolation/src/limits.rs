@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-/// What checking may cost.
+/// Resource limits for a check.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Limits {
-    /// When to stop. What isn't decided by then is neither held nor violated.
+    /// The deadline. Levels not decided by then stay undecided.
     pub until: Option<Instant>,
 }
 

@@ -1,8 +1,8 @@
-//! Small histories as text, for tests and for what is planted into large ones.
+//! A text notation for small histories, used by tests and planted anomalies.
 //!
-//! One line for each transaction: its session, when it began and ended, and its steps. `x+1` appends 1 to
-//! list x or writes it to register x; `x=[1 2]` reads a list, or the register that its last element was
-//! written to; a `!` behind the end: aborted; a `?`: nobody knows.
+//! Each line is a transaction: session, start and end times, and steps. `x+1` appends or writes 1 to x. `x=[1 2]` reads
+//! a list; for a register, the last element is the value read. After the end time, `!` means aborted and `?`
+//! indeterminate.
 //!
 //! ```text
 //! a 0-2: x=[] y+1
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use crate::history::{Builder, End, History, Kind, NONE, Transaction, What};
 
-/// A step before keys and versions have numbers.
+/// A parsed micro-operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// Writes, or appends, a value to a key.
@@ -22,18 +22,18 @@ pub enum Note {
     Read(String, Vec<i64>),
 }
 
-/// A transaction before it has a number.
+/// A parsed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Noted {
-    /// Whose it is.
+    /// The session name.
     pub session: String,
-    /// When it begins.
+    /// The invocation time.
     pub begin: u32,
-    /// When it ends.
+    /// The completion time.
     pub end: u32,
-    /// How.
+    /// The outcome.
     pub outcome: End,
-    /// What it does.
+    /// The micro-operations.
     pub steps: Vec<Note>,
 }
 
@@ -79,7 +79,7 @@ fn noted(line: &str) -> Result<Noted, String> {
     Ok(Noted { session: session.to_string(), begin: number(begin)?, end: number(end)?, outcome, steps: parsed })
 }
 
-/// Numbers that a history gives to names.
+/// Interns key names and values as ids.
 #[derive(Clone, Debug, Default)]
 pub struct Names {
     keys: BTreeMap<String, u32>,

@@ -1,21 +1,21 @@
-//! One small history for each anomaly: what is planted into generated ones, and what tests explain.
+//! One small history per anomaly, for planting in generated histories and for tests.
 
 use duress_checker_api::isolation::Level;
 
 /// An anomaly that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planted {
-    /// Its name.
+    /// The anomaly's name.
     pub name: &'static str,
-    /// What happens, in one line.
+    /// A one-line description.
     pub about: &'static str,
-    /// The weakest level that it violates: of lists, and of registers where they show it at all.
+    /// The weakest level violated on lists, and on registers if they can show the anomaly.
     pub violates: (Level, Option<Level>),
     /// The transactions, in the notation of [`crate::notation`].
     pub transactions: &'static str,
 }
 
-/// Every one of them, the worst first.
+/// All plantable anomalies, most severe first.
 pub const PLANTED: &[Planted] = &[
     Planted {
         name: "garbage-read",

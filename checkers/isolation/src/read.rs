@@ -1,9 +1,8 @@
-//! From operations, as every history has them, to the engine's numbers.
+//! Encodes generic operations as a transaction history.
 //!
-//! Conventions are Elle's (Kingsbury and Alvaro, *Elle*, VLDB 2020, §3, and its histories): a
-//! transaction's value is a list of `[:append k v]`, `[:r k v]` and `[:w k v]`; a committed one's
-//! completion has what was read, and `nil` is the state before the first write. An operation of
-//! unknown outcome may have happened; nothing is known of its reads.
+//! Follows Elle's conventions (Kingsbury and Alvaro, *Elle*, VLDB 2020, §3, and its histories): a transaction is a list
+//! of `[:append k v]`, `[:r k v]` and `[:w k v]`. A successful completion carries the values read, and `nil` is the
+//! initial state. An indeterminate transaction may have committed, and its reads are unknown.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -16,13 +15,13 @@ use crate::history::{Builder, End, History, Kind, NONE, Reused, Transaction, Wha
 /// An operation that isn't a transaction of this kind, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfit {
-    /// Its place among the operations.
+    /// The index of the operation.
     pub operation: usize,
-    /// What is wrong with it, as the end of "… has no meaning: ".
+    /// The reason, phrased to follow "… has no meaning: ".
     pub why: String,
 }
 
-/// A history in numbers, and what the numbers stand for.
+/// An encoded history with its original keys and values.
 #[derive(Clone, Debug)]
 pub struct Read<'h> {
     /// The history. Its transactions are the operations, in their order.
@@ -36,12 +35,12 @@ pub struct Read<'h> {
     skipped: Vec<usize>,
 }
 
-/// What the numbers of keys and versions stand for.
+/// Maps key and version ids back to their original values.
 #[derive(Clone, Debug)]
 pub(crate) enum Names<'h> {
-    /// These values; before a key that of the object, in histories of several.
+    /// Borrowed values. Each key is paired with its object in multi-object histories.
     Values { keys: Vec<(Option<&'h Value>, &'h Value)>, values: Vec<&'h Value> },
-    /// Other numbers.
+    /// The ids of a packed history.
     Numbers { keys: &'h [u32], values: Vec<u32> },
 }
 
@@ -70,12 +69,12 @@ impl<'h> Read<'h> {
         &self.skipped
     }
 
-    /// The same of what [`sets`](crate::sets()) has told as registers.
+    /// Marks the registers as set elements encoded by [`sets`](crate::sets()).
     pub fn of_sets(self) -> Self {
         Read { sets: true, ..self }
     }
 
-    /// A key, and before it that of its object, in histories of several.
+    /// The original (object, key). The object is set only in multi-object histories.
     pub(crate) fn key(&self, key: u32) -> (Option<Cow<'_, Value>>, Cow<'_, Value>) {
         match &self.names {
             Names::Values { keys, .. } => {
@@ -95,8 +94,7 @@ impl<'h> Read<'h> {
     }
 }
 
-/// Hashes numbers by one multiplication with a secret of this process, so that no file can be made
-/// to collide.
+/// A multiplicative integer hash, randomly seeded so that input files cannot force collisions.
 #[derive(Clone)]
 pub(crate) struct Secret(u64);
 
@@ -143,7 +141,7 @@ impl Hasher for Mixed {
     }
 }
 
-/// Numbers for values of keys: whole numbers, which nearly all are, and others.
+/// Interns values per scope, with a fast path for integers.
 struct Numbers<'h> {
     whole: HashMap<(u32, i64), u32, Secret>,
     others: HashMap<(u32, &'h Value), u32>,
@@ -155,10 +153,10 @@ impl<'h> Numbers<'h> {
     }
 
     #[inline]
-    fn of(&mut self, of: u32, value: &'h Value, new: impl FnOnce() -> u32) -> u32 {
+    fn of(&mut self, scope: u32, value: &'h Value, new: impl FnOnce() -> u32) -> u32 {
         match value {
-            Value::Int(number) => *self.whole.entry((of, *number)).or_insert_with(new),
-            other => *self.others.entry((of, other)).or_insert_with(new),
+            Value::Int(number) => *self.whole.entry((scope, *number)).or_insert_with(new),
+            other => *self.others.entry((scope, other)).or_insert_with(new),
         }
     }
 }
@@ -201,12 +199,11 @@ struct Reader<'h, 'a> {
     versions: Numbers<'h>,
     keys: Vec<(Option<&'h Value>, &'h Value)>,
     values: Vec<&'h Value>,
-    /// The longest list that was read of each key, as a range of the elements: others are mostly a part
-    /// of it and needn't be looked up or stored again.
+    /// The element range of each key's longest list. Most other reads are prefixes and share its storage.
     longest: Vec<(u32, u32)>,
 }
 
-/// What stands in a micro-operation.
+/// A parsed micro-operation.
 enum Micro<'h> {
     Read(&'h Value, &'h Value),
     Write(&'h Value, &'h Value),
@@ -273,7 +270,7 @@ impl<'h> Reader<'h, '_> {
         if place + items.len() >= NONE as usize {
             return Err("more than four thousand million elements were read".into());
         }
-        // A list that goes on where the longest one ended may grow in its place.
+        // Extend the longest list in place if it ends the buffer.
         let start = match shared == length as usize && (from + length) as usize == place {
             true => from as usize,
             false => {
@@ -295,7 +292,7 @@ impl<'h> Reader<'h, '_> {
     fn operation(&mut self, operation: &'h Operation) -> Result<(), String> {
         let asked = operation.op.value.as_sequence();
         let told = match (operation.outcome, &operation.result) {
-            // Of a committed one without a result what was asked says it all, if it read nothing.
+            // Without a result, the invocation fully describes a transaction that has no reads.
             (Outcome::Ok, Some(result)) if *result != Value::Nil => {
                 let told = result.as_sequence().ok_or("its result is no list of micro-operations")?;
                 if asked.is_some_and(|asked| !asked.is_empty() && asked.len() != told.len()) {
@@ -340,8 +337,8 @@ impl<'h> Reader<'h, '_> {
     }
 }
 
-/// Reads operations as transactions. `timed`: whether their moments tell the order of real time.
-/// O(micro-operations and elements read).
+/// Encodes operations as transactions. `timed`: whether their positions reflect real-time order. O(micro-operations +
+/// elements read).
 pub fn read<'h>(operations: &'h [Operation], kind: Kind, timed: bool) -> Result<Read<'h>, Unfit> {
     let (read, reused) = number(operations, kind, timed, &|_, _| None)?;
     if let Some(version) = read.repeats.as_ref().and_then(|restoring| restoring.first()) {
@@ -417,7 +414,7 @@ fn number<'h>(
     Ok((Read { repeats, skipped, ..Read::new(history, Names::Values { keys, values }) }, reused))
 }
 
-/// A value, cut to what fits a sentence.
+/// Formats a value, truncated to fit in a sentence.
 pub(crate) fn short(value: &Value) -> String {
     const LONGEST: usize = 60;
     let text = value.to_string();

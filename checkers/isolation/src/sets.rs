@@ -1,8 +1,8 @@
-//! Transactions that add to sets and read them, told as transactions on registers.
+//! Reduces set transactions to register transactions.
 //!
-//! An element is in a set or not, and is added once. So it is a register of its own that is written once, and who reads
-//! the set reads all of them. Nothing is lost by that, and nothing guessed: additions have no order of their own.
-//! (Counters can't be told so: of a sum nobody knows whose increments are in it.)
+//! Each element is added once, so it acts as a write-once register, and reading the set reads all its registers. The
+//! reduction is exact because additions commute. (It does not apply to counters: a sum does not identify its
+//! increments.)
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -10,7 +10,7 @@ use duress_core::history::{Operation, Outcome, Value};
 
 use crate::read::{Unfit, is_bystander, parts, short};
 
-/// No more micro-operations are made of a history.
+/// Maximum number of micro-operations that the reduction may produce.
 const MOST: usize = 100_000_000;
 
 /// A micro-operation on a set.
@@ -30,7 +30,7 @@ fn micro(step: &Value) -> Result<Micro<'_>, String> {
     }
 }
 
-/// What an operation did, as far as it says so.
+/// Parses an operation's steps, from its result if it has one.
 fn steps(operation: &Operation) -> Result<Vec<Micro<'_>>, String> {
     if is_bystander(operation) {
         return Ok(Vec::new());
@@ -44,13 +44,13 @@ fn steps(operation: &Operation) -> Result<Vec<Micro<'_>>, String> {
     Ok(steps)
 }
 
-/// Tells transactions on sets as transactions on registers, each in its place. O(reads · elements of the set).
+/// Converts set transactions to register transactions, preserving indices. O(reads · elements of the set).
 ///
 /// # Errors
-/// If one of them is no such transaction, or reads and elements are too many.
+/// Fails if an operation is not a set transaction or the result is too large.
 pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, Unfit> {
     let unfit = |operation: usize, why: String| Unfit { operation, why };
-    // All elements that anybody added to each set or found there.
+    // All elements added to or read from each set.
     let mut elements: HashMap<(Option<&Value>, &Value), BTreeSet<&Value>> = HashMap::new();
     let mut all = Vec::with_capacity(operations.len());
     for (at, operation) in operations.iter().enumerate() {
@@ -82,7 +82,7 @@ pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, Unfit> {
                     asked.push(register("w", key, element, Value::Bool(true)));
                     seen.push(register("w", key, element, Value::Bool(true)));
                 }
-                // Of what was not committed nobody knows what it read.
+                // The reads of an unsuccessful transaction are unknown.
                 Micro::Read(..) if operation.outcome != Outcome::Ok => {}
                 Micro::Read(key, found) => {
                     let found: BTreeSet<&Value> = found.unwrap_or_default().iter().collect();

@@ -1,5 +1,4 @@
-//! Parts of histories: some transactions alone, and what they read of each other. If these can't be put in
-//! order, neither can the whole.
+//! Minimizes counterexamples. If a subhistory has no valid order, neither does the whole history.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,7 @@ use crate::orders::{Answer, Rule, decide};
 /// The verdict is known before its counterexample is minimized, which gets this long or half of the time left.
 const MAX_SHRINK_TIME: Duration = Duration::from_secs(10);
 
-/// Some transactions of a history, in ascending order. What they read of others is left out.
+/// The subhistory of `transactions` (ascending), omitting reads from other transactions.
 fn part(history: &History, transactions: &[u32]) -> Option<History> {
     let mut builder = Builder::new(history.kind, history.timed);
     let mut keys = vec![NONE; history.keys as usize];
@@ -62,8 +61,7 @@ fn part(history: &History, transactions: &[u32]) -> Option<History> {
     Some(part)
 }
 
-/// As few transactions as were found in time that can't be put in order: some of these, or, if there are
-/// none, of all.
+/// Shrinks `among`, or all transactions if it is empty, to a small subset with no valid order, within the time limit.
 pub(crate) fn smallest(history: &History, among: Vec<u32>, rule: Rule, order: Order, bounds: Bounds) -> Vec<u32> {
     let left = bounds.until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()));
     let bounds = bounds.within(MAX_SHRINK_TIME.min(left / 2));

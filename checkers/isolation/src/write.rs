@@ -1,4 +1,4 @@
-//! From the engine's numbers to operations, as every history has them.
+//! Decodes a transaction history into generic operations.
 
 use duress_core::history::{Function, Moment, Op, Operation, Outcome, Process, Value};
 

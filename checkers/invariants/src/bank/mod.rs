@@ -1,16 +1,14 @@
-//! Banks: transfers move money and never make or destroy any.
+//! Bank checkers: transfers must conserve the total balance.
 //!
-//! Jepsen's `jepsen.tests.bank` (a test of snapshot isolation): reads show every account's balance
-//! at one moment, so in each the balances sum to the same total, no account is missing or new, and,
-//! unless overdrafts are allowed, none is negative. The total and the accounts are those that were given
-//! (as the initial state: the total, or the balances), else those that most reads show; of equally many,
-//! those of the first. A read may give balances as a vector, accounts being counted from zero. Decimal
-//! amounts are summed exactly. Linear but for hashing.
+//! Follows `jepsen.tests.bank`, a test of snapshot isolation. Every read must show the same total and the same
+//! accounts, with no negative balance unless overdrafts are allowed. The expected total and accounts come from the
+//! initial state (a total or balances), or else from the most common read, the earliest on a tie. Balances may be a
+//! vector indexed from zero. Decimal amounts are summed exactly. Expected linear time.
 //!
-//! A service that loses or repeats transfers as a whole keeps the total, and is found out by
-//! `bank-bounds`: as in [`counter`](crate::counters::bounds), each balance that a read shows lies between what
-//! surely and what possibly came and went until then. What an account had at first is not known, but is
-//! the same for all reads, so two reads can contradict each other. O(n log n) per account.
+//! Lost or duplicated transfers conserve the total, so `bank-bounds` detects them instead. As in
+//! [`counter`](crate::counters::bounds), each balance must lie within the bounds set by definite and possible
+//! transfers. Even an unknown initial balance is the same for all reads, so two reads can contradict each other. O(n
+//! log n) per account.
 
 mod amounts;
 
@@ -45,7 +43,7 @@ pub(crate) const BANK_BOUNDS: Judgement = Judgement {
     judge: bounds,
 };
 
-/// What is known of an account.
+/// The transfers and reads of one account.
 #[derive(Default)]
 struct Account {
     moved: Additions,
@@ -122,8 +120,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     Ok(findings)
 }
 
-/// Each read bounds what the account had at first, if that is not `first`. The first whose bounds exclude those of an
-/// earlier one is told with it.
+/// Reports the first read whose bounds on the initial balance conflict with `initial` or with an earlier read.
 fn contradiction(
     history: &Run<'_>,
     account: &str,
@@ -160,7 +157,7 @@ fn contradiction(
 /// A read, as the operation and its balances.
 type Read = (usize, BTreeMap<Value, i128>);
 
-/// The balances that a map or a vector says.
+/// Parses balances from a map or a vector.
 fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, String> {
     let balance = |account: Value, balance: &Value| unit.count(balance).map(|amount| (account, amount));
     Ok(Some(match value {
@@ -225,7 +222,7 @@ fn total(balances: &BTreeMap<Value, i128>) -> i128 {
     balances.values().sum()
 }
 
-/// `given`: the total, and the accounts if they are known.
+/// Checks the reads of one key. `given` holds the initial total, and the accounts if known.
 fn one(
     history: &Run<'_>,
     key: Option<&Value>,
@@ -241,7 +238,7 @@ fn one(
     let (usual_total, of) = (totals[expected], of_key(key));
     let right = given.as_ref().map_or(usual_total, |(total, _)| *total);
     let right_accounts: BTreeSet<&Value> = match &given {
-        // An account has the name that it has in the history, however that was spelled.
+        // Use the history's spelling of each account name.
         Some((_, Some(given))) => {
             let all: BTreeSet<&Value> = accounts.iter().flatten().copied().collect();
             let shown = |name: &Value| all.iter().copied().find(|account| is_same(account, name));
@@ -279,7 +276,7 @@ fn one(
     }
 }
 
-/// The first of those that are there most often.
+/// The index of the most frequent item, the earliest on a tie.
 fn usual<T: Ord>(all: &[T]) -> Option<usize> {
     let mut often: BTreeMap<&T, (usize, usize)> = BTreeMap::new();
     for (at, one) in all.iter().enumerate() {

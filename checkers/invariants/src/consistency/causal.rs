@@ -1,19 +1,16 @@
 //! Causal consistency of registers.
 //!
-//! Bouajjani, Enea, Guerraoui and Hamza, *On Verifying Causal Consistency* (POPL 2017), whose *CC*
-//! for a history in which each value is written once is the absence of four patterns. The causal
-//! order is what sessions' orders and reads-from give together, transitively.
+//! Follows Bouajjani, Enea, Guerraoui and Hamza, *On Verifying Causal Consistency* (POPL 2017). The causal order is the
+//! transitive closure of session order and reads-from. A history with unique writes satisfies *CC* if none of four
+//! patterns occurs:
 //!
 //! - *CyclicCO*: the causal order has a cycle.
-//! - *ThinAirRead*: a read of a value that nobody wrote.
-//! - *WriteCOInitRead*: a read of what was there at first, though a write of the register is
-//!   causally before it.
-//! - *WriteCORead*: a read of a write after which another write of the register comes causally,
-//!   that in turn is causally before the read.
+//! - *ThinAirRead*: a read returns a value that was never written.
+//! - *WriteCOInitRead*: a read returns the initial value although a write causally precedes it.
+//! - *WriteCORead*: another write to the register lies causally between a read and its source.
 //!
-//! `causal` takes all registers together, as the definition does; `causal-per-key` each apart, for
-//! targets that promise no more. A read of `nil` tells that the register was unset only by that
-//! convention (`--nil-read unset`). O(operations × sessions).
+//! `causal` checks all registers together, as in the definition; `causal-per-key` checks each separately, for targets
+//! with that weaker guarantee. A read of `nil` means unset only under `--nil-read unset`. O(operations × sessions).
 
 use duress_checker_api::{Deadline, Limit, Run, Settings};
 
@@ -35,7 +32,7 @@ pub(crate) const CAUSAL_PER_KEY: Judgement = Judgement {
     judge: |history, settings| judge(history, settings, true),
 };
 
-/// How many violations are followed.
+/// Maximum number of violations reported with a causal path.
 const FOLLOWED: usize = 20;
 
 fn judge(history: &Run<'_>, settings: &Settings, per_key: bool) -> Result<Findings, Unfit> {
@@ -76,8 +73,7 @@ fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, finding
             break;
         }
         for (session, places) in &writes[read.key] {
-            // Of a session, the last write that comes before the read; that the read itself may
-            // write doesn't count.
+            // Find the session's last write before the read, excluding the access's own write.
             let known = if *session == read.session { read.place } else { order.known(at, *session) };
             let Some(last) = places.partition_point(|place| *place < known).checked_sub(1) else { continue };
             let between = versions.sessions[*session][places[last]];
@@ -100,7 +96,7 @@ fn one(versions: &Versions<'_>, settings: &Settings, deadline: Deadline, finding
     }
 }
 
-/// A read that shows something older than a write that causally precedes it.
+/// Reports a read of a value older than a causally preceding write.
 fn tell(order: &Order<'_, '_>, read: usize, between: usize, findings: &mut Findings) {
     let versions = order.versions;
     let access = &versions.accesses[read];

@@ -1,10 +1,9 @@
-//! Jepsen's causal register: one site after the other reads and writes a register, and each must see
-//! what came before it.
+//! Jepsen's causal register: sites access a register in turn, and each must see all earlier operations.
 //!
-//! `jepsen.tests.causal`: of each key the operations that succeeded are taken in the order in which they
-//! ended. The register begins with 0, `read-init` must give that as long as nothing was written, the
-//! n-th write writes n, and a read gives what was written last. A read of nil is a lost write unless the
-//! history's convention discards it. `--initial n` starts the count at n. Which position an operation links to (`:link`) is not looked at. Linear.
+//! Follows `jepsen.tests.causal`. The successful operations of each key are checked in completion order. The register
+//! starts at 0 (or at `--initial n`), which `read-init` must return until the first write. Each write increments the
+//! value, and each read returns the last write. A read of nil is a lost write unless the history's convention discards
+//! it. `:link` is ignored. Linear time.
 
 use duress_checker_api::{Run, Settings};
 use duress_core::history::{Function, NilRead, Outcome, Value};

@@ -1,5 +1,4 @@
-//! What must come before what: the order of sessions, reads after the writes that they saw, and
-//! whatever else a judgement adds; with a vector clock per access.
+//! A partial order of accesses, with vector clocks: session order, reads-from and edges that a checker infers.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
@@ -7,21 +6,21 @@ use duress_checker_api::Deadline;
 
 use super::versions::Versions;
 
-/// How many steps of a story are told.
+/// Maximum number of steps shown in a counterexample.
 const MOST_LINES: usize = 40;
 
-/// Why one access must come before another although neither its session nor a read says so.
+/// The reason for an edge that is neither session order nor reads-from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Why {
-    /// Both wrote, and the first comes before this read of what the second wrote.
+    /// Both accesses write, and the first precedes this read of the second's value.
     SeenBy(usize),
-    /// It read what this access wrote, and the other's write comes after that.
+    /// The first access read from this write, which precedes the second access's write.
     Overtaken(usize),
-    /// It read what was there at first, and the other wrote.
+    /// The first access read the initial value, and the second writes.
     Unset,
 }
 
-/// An edge that was added, in which round of drawing conclusions.
+/// An inferred edge and the saturation round that added it.
 #[derive(Clone, Copy)]
 struct Added {
     to: usize,
@@ -29,28 +28,27 @@ struct Added {
     round: u32,
 }
 
-/// An order of accesses, as a graph and as clocks: an access knows of how many accesses of each
-/// session come before it or are itself.
+/// A partial order of accesses, as a graph and as vector clocks. An access's clock counts its predecessors in each
+/// session, including itself.
 pub(super) struct Order<'v, 'h> {
     pub(super) versions: &'v Versions<'h>,
-    /// Edges beside those of sessions and reads, by where they begin; and by where they end, as
-    /// where they begin and the round.
+    /// Inferred edges by source. `added_before` indexes them by target, as (source, round).
     added: Vec<Vec<Added>>,
     added_before: Vec<Vec<(usize, u32)>>,
     round: u32,
-    /// Row by row; as wide as there are sessions.
+    /// Row-major: one row per access, one column per session.
     clocks: Vec<u32>,
     width: usize,
     deadline: Deadline,
 }
 
 impl<'v, 'h> Order<'v, 'h> {
-    /// How many bytes an order needs.
+    /// Estimated memory use in bytes.
     pub(super) fn bytes(versions: &Versions<'_>) -> usize {
         versions.accesses.len().saturating_mul(versions.sessions.len() * 4 + 64)
     }
 
-    /// The order of sessions and reads; clocks are not yet there.
+    /// Builds the order from session order and reads-from, without computing clocks.
     pub(super) fn new(versions: &'v Versions<'h>, deadline: Deadline) -> Order<'v, 'h> {
         let (n, width) = (versions.accesses.len(), versions.sessions.len());
         Order {
@@ -64,29 +62,29 @@ impl<'v, 'h> Order<'v, 'h> {
         }
     }
 
-    /// Adds an edge; clocks are as they were.
+    /// Adds an edge without updating the clocks.
     pub(super) fn add(&mut self, before: usize, after: usize, why: Why) {
         self.added[before].push(Added { to: after, why, round: self.round });
         self.added_before[after].push((before, self.round));
     }
 
-    /// Whether `before` comes before `after` or is the same, by the clocks.
+    /// Whether `before` precedes or equals `after`, according to the clocks.
     pub(super) fn precedes(&self, before: usize, after: usize) -> bool {
         let access = &self.versions.accesses[before];
         self.known(after, access.session) > access.place
     }
 
-    /// How many accesses of a session come before an access or are it.
+    /// The number of accesses in `session` that precede or equal `access`.
     pub(super) fn known(&self, access: usize, session: usize) -> usize {
         self.clocks[access * self.width + session] as usize
     }
 
-    /// What comes immediately before an access.
+    /// The direct predecessors of an access.
     pub(super) fn before(&self, at: usize) -> impl Iterator<Item = usize> {
         self.before_in(at, u32::MAX)
     }
 
-    /// The same, with only such edges as were added before a round.
+    /// The direct predecessors, using only edges added before `round`.
     fn before_in(&self, at: usize, round: u32) -> impl Iterator<Item = usize> {
         let access = &self.versions.accesses[at];
         let previous = access.place.checked_sub(1).map(|place| self.versions.sessions[access.session][place]);
@@ -94,8 +92,8 @@ impl<'v, 'h> Order<'v, 'h> {
         previous.into_iter().chain(access.source).chain(added)
     }
 
-    /// Computes all clocks; or a circle, in its order. Linear in edges times sessions. The clocks are incomplete
-    /// if the deadline passes, so callers must check it afterwards.
+    /// Computes all clocks, or returns a cycle. O(edges × sessions). The clocks are incomplete if the deadline passes,
+    /// so callers must check it afterwards.
     pub(super) fn tick(&mut self) -> Result<(), Vec<usize>> {
         self.round += 1;
         let n = self.versions.accesses.len();
@@ -135,7 +133,7 @@ impl<'v, 'h> Order<'v, 'h> {
         if done == n { Ok(()) } else { Err(self.circle(&waits)) }
     }
 
-    /// A circle among those that still wait: from any of them backwards until one comes again.
+    /// Finds a cycle among the unsorted accesses by following predecessors until one repeats.
     fn circle(&self, waits: &[usize]) -> Vec<usize> {
         let mut seen = vec![usize::MAX; waits.len()];
         let mut path: Vec<usize> = waits.iter().position(|waits| *waits > 0).into_iter().collect();
@@ -154,7 +152,7 @@ impl<'v, 'h> Order<'v, 'h> {
         path
     }
 
-    /// A shortest circle through the first of one.
+    /// A shortest cycle through the first access of `cycle`.
     fn shortened(&self, circle: Vec<usize>) -> Vec<usize> {
         let Some(first) = circle.first().copied() else { return circle };
         let last = self
@@ -165,7 +163,7 @@ impl<'v, 'h> Order<'v, 'h> {
         last.filter(|shorter| shorter.len() < circle.len()).unwrap_or(circle)
     }
 
-    /// A shortest way from one access to a later one, both included; `None` if there is none.
+    /// A shortest path between two accesses, including both ends.
     pub(super) fn path(&self, from: usize, to: usize) -> Option<Vec<usize>> {
         self.path_in(from, to, u32::MAX)
     }
@@ -194,8 +192,8 @@ impl<'v, 'h> Order<'v, 'h> {
         None
     }
 
-    /// A way in words, a line per step, `closed` if its last comes before its first; with what was
-    /// concluded explained by what it was concluded from. And all operations named.
+    /// Explains a path, one line per edge, including the premises of inferred edges. `closed` marks a cycle. Also
+    /// returns the operations mentioned.
     pub(super) fn story(&self, path: Vec<usize>, closed: bool) -> (Vec<String>, Vec<usize>) {
         let (mut lines, mut core) = (Vec::new(), BTreeSet::new());
         let mut explained = HashSet::new();

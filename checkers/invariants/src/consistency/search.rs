@@ -1,7 +1,7 @@
-//! A search for one order of accesses that respects an [`Order`] and in which every read gives the
-//! value last written. Depth first; a read that fits is placed at once, since that forbids nothing;
-//! a register is written again only when all reads of its value are placed, since values don't come
-//! back; and no state is tried twice.
+//! Depth-first search for a total order that extends an [`Order`] and in which every read returns the last write.
+//!
+//! Enabled reads are placed eagerly, since that excludes no solution. Values are unique, so a register is overwritten
+//! only after all reads of its value are placed. Failed states are memoized.
 
 use std::collections::HashSet;
 
@@ -9,14 +9,14 @@ use duress_checker_api::{Deadline, Limit};
 
 use super::order::Order;
 
-/// What a search found.
+/// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Search {
     /// An order of all accesses.
     Order(Vec<usize>),
-    /// There is none.
+    /// No valid order exists.
     None,
-    /// The budget was used up; this many were placed at best.
+    /// The budget ran out. `placed` is the length of the longest prefix found.
     Limit { limit: Limit, placed: usize },
 }
 
@@ -24,12 +24,12 @@ struct State<'o, 'v, 'h> {
     order: &'o Order<'v, 'h>,
     /// How many accesses of each session are placed.
     placed: Vec<u32>,
-    /// What each register holds: an access, or nothing yet.
+    /// The last write to each register, if any.
     holds: Vec<Option<usize>>,
-    /// Reads not yet placed, of each access's value, and of what each register held at first.
+    /// Unplaced reads per write. `unread_initial` counts those of each register's initial value.
     unread: Vec<u32>,
     unread_first: Vec<u32>,
-    /// The accesses placed, with what their register held before.
+    /// The placed accesses, each with its register's previous write.
     way: Vec<(usize, Option<usize>)>,
 }
 
@@ -111,7 +111,7 @@ impl<'o, 'v, 'h> State<'o, 'v, 'h> {
         }
     }
 
-    /// All that the rest of a search depends on.
+    /// The memoization key: all state that the remaining search depends on.
     fn key(&self) -> (Box<[u32]>, Box<[Option<usize>]>) {
         (self.placed.clone().into(), self.holds.clone().into())
     }
@@ -123,9 +123,9 @@ pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) ->
     let all = order.versions.accesses.len();
     let sessions = state.placed.len();
     let entry = sessions * 4 + state.holds.len() * 16 + 64;
-    // States from which there is no way on.
+    // States that cannot be completed.
     let mut dead = HashSet::new();
-    // Where each choice was made: how many were placed before it, and the session to try next.
+    // Choice points, as (prefix length, next session to try).
     let mut choices: Vec<(usize, usize)> = Vec::new();
     let (mut steps, mut best) = (0u64, 0);
     state.read_all();

@@ -1,18 +1,14 @@
 //! Sequential consistency of registers.
 //!
-//! Lamport, *How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs*
-//! (1979): there is one order of all operations that agrees with each process's own order, and in
-//! which every read gives the value last written; real time is not asked for. Each value is written
-//! once, so it is known which write a read saw. What follows from that is added to the processes'
-//! orders until nothing more follows: a write of a register that comes before a read comes before
-//! the write that this read saw, and one that comes after that write comes after the read. A circle
-//! refutes. Otherwise an order is looked for (`super::search`) that respects all of it.
+//! Lamport, *How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs* (1979): some total
+//! order extends process order and makes every read return the last write, regardless of real time. Written values are
+//! unique, so each read's source is known. Two rules are applied to a fixed point: a write to the register that
+//! precedes a read precedes its source, and a write that follows the source follows the read. A cycle is a violation.
+//! Otherwise `super::search` looks for a total order.
 //!
-//! For one register this decides without a search (as Cantin, Lipasti and Smith show that it can be
-//! decided, *The Complexity of Verifying Memory Coherence and Consistency*, TPDS 2005):
-//! `sequential-per-key`, which is coherence. For all together the problem is NP-complete (Gibbons
-//! and Korach, *Testing Shared Memories*, SIAM J. Comput. 1997), and within a budget the answer may
-//! be unknown.
+//! For one register (`sequential-per-key`, or coherence) no search is needed: Cantin, Lipasti and Smith, *The
+//! Complexity of Verifying Memory Coherence and Consistency*, TPDS 2005. The general problem is NP-complete (Gibbons
+//! and Korach, *Testing Shared Memories*, SIAM J. Comput. 1997), so the verdict is unknown if the budget runs out.
 
 use duress_checker_api::{Deadline, Limit, Run, Settings};
 
@@ -84,7 +80,7 @@ enum Saturated {
     Late,
 }
 
-/// Adds what follows until nothing more does.
+/// Adds implied edges until a fixed point.
 fn saturate(order: &mut Order<'_, '_>, deadline: Deadline) -> Saturated {
     let versions = order.versions;
     let writes = versions.writes();
@@ -105,18 +101,18 @@ fn saturate(order: &mut Order<'_, '_>, deadline: Deadline) -> Saturated {
             }
             for (session, places) in &writes[read.key] {
                 let access = |n: usize| versions.sessions[*session][places[n]];
-                // The session's last write before the read: it comes before what was read.
+                // The session's last write before the read precedes the read's source.
                 let known = if *session == read.session { read.place } else { order.known(at, *session) };
                 let last = places.partition_point(|place| *place < known).checked_sub(1).map(access);
                 match (last, read.source) {
                     (Some(last), Some(source)) if last != source && !order.precedes(last, source) => {
                         follows.push((last, source, Why::SeenBy(at)));
                     }
-                    // Nothing may come before a read of what was there at first: a circle.
+                    // No write may precede a read of the initial value, so this edge closes a cycle.
                     (Some(last), None) => follows.push((at, last, Why::Unset)),
                     _ => {}
                 }
-                // Its first write after what was read: it comes after the read.
+                // The session's first write after the source follows the read.
                 let first = match read.source {
                     None => 0,
                     Some(source) => places.partition_point(|place| {

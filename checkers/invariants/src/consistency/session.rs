@@ -1,21 +1,17 @@
 //! Session guarantees of registers.
 //!
-//! Terry et al., *Session Guarantees for Weakly Consistent Replicated Data* (PDIS 1994), register by
-//! register, for histories in which each value is written once. A session is a process. Every
-//! guarantee says something of the order in which the versions of a register follow each other:
+//! Terry et al., *Session Guarantees for Weakly Consistent Replicated Data* (PDIS 1994), checked per register on
+//! histories with unique writes. A session is a process. Each guarantee constrains the version order:
 //!
-//! - *monotonic writes*: a session's writes follow each other as it made them;
-//! - *read your writes*: a read shows the session's last write before it, or a later version;
-//! - *monotonic reads*: a read shows what the session's last read before it showed, or a later
-//!   version;
-//! - *writes follow reads*: a write follows the version that the session's last read before it showed.
+//! - *monotonic writes*: a session's writes take effect in session order;
+//! - *read your writes*: a read returns the session's last write or a later version;
+//! - *monotonic reads*: a read returns the version that the session last read, or a later one;
+//! - *writes follow reads*: a write follows the version that the session last read.
 //!
-//! What was there at first is the first version. A guarantee is broken if there is no order of the
-//! versions in which it holds. By itself that proves little, since clients see versions only by
-//! reading: so read-your-writes and monotonic-reads are judged given monotonic writes, and
-//! monotonic-writes and writes-follow-reads given monotonic reads; `session` asks for all four at
-//! once. Each statement is an edge between versions, and there is an order exactly if they form no
-//! circle: what is reported has an edge of the guarantee in a circle. Linear but for hashing.
+//! The initial value is the first version. A guarantee is violated if no version order satisfies it. One guarantee
+//! alone constrains little, since clients observe versions only by reading. So read-your-writes and monotonic-reads
+//! assume monotonic writes, and the other two assume monotonic reads; `session` checks all four. Each constraint is an
+//! edge between versions, and a violation is a cycle through an edge of the checked guarantee. Expected linear time.
 //!
 //! Guarantees across registers are part of `causal`.
 
@@ -29,7 +25,6 @@ use crate::describe::of_key;
 use crate::findings::Findings;
 use crate::invariant::{Judgement, Unfit};
 
-/// A guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guarantee {
     ReadYourWrites,
@@ -70,15 +65,15 @@ pub(crate) const SESSION: Judgement = Judgement {
     },
 };
 
-/// Versions are accesses that write, and one more for what was there at first.
+/// The index of a writing access. One extra index denotes the initial value.
 type Version = usize;
 
 struct Edge {
     from: Version,
     to: Version,
-    /// `None`: from what was there at first.
+    /// `None` for edges from the initial version.
     of: Option<Guarantee>,
-    /// The two operations of a session that say so.
+    /// The two operations of a session that imply the edge.
     by: [usize; 2],
 }
 
@@ -111,7 +106,7 @@ fn judge(history: &Run<'_>, settings: &Settings, judged: &[Guarantee], given: &[
     Ok(versions.finish(findings, "keep the guarantees"))
 }
 
-/// What the guarantees say of the versions of one register.
+/// The version-order edges that the guarantees imply for one register.
 fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> Vec<Edge> {
     let first = versions.accesses.len();
     let mut edges: Vec<Edge> = Vec::new();
@@ -122,8 +117,8 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
     }
     let wanted = |guarantee| judged.contains(&guarantee) || given.contains(&guarantee);
     for session in &versions.sessions {
-        // The last access that wrote; the last that read, with the version it showed; and of the last
-        // two versions that were read and are not the first, the last reads.
+        // Track the last write, the last read with its version, and the latest reads of the last two distinct
+        // non-initial versions.
         let (mut wrote, mut read): (Option<usize>, Option<(usize, Version)>) = (None, None);
         let mut seen: [Option<(usize, Version)>; 2] = [None; 2];
         for &at in session {
@@ -148,7 +143,7 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
             }
             if access.write.is_some() {
                 say(wrote.map(|at| (at, at)), at, MonotonicWrites);
-                // What it writes may have been read before it, by itself even.
+                // The written version may have been read earlier, even by this access.
                 let before = seen.into_iter().flatten().find(|(_, shown)| *shown != at);
                 say(before, at, WritesFollowReads);
                 wrote = Some(at);
@@ -158,8 +153,8 @@ fn edges(versions: &Versions<'_>, judged: &[Guarantee], given: &[Guarantee]) -> 
     edges
 }
 
-/// A shortest circle through an edge of the guarantees judged: the edges, that one first, and which
-/// guarantee it is. Of several, the one that a session completed first.
+/// A shortest cycle that starts with an edge of a checked guarantee, and that guarantee. Picks the edge that a session
+/// completed first.
 fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<usize>, Guarantee)> {
     let mut after: HashMap<Version, Vec<usize>> = HashMap::new();
     for (at, edge) in edges.iter().enumerate() {
@@ -171,7 +166,7 @@ fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<
     };
     let edges_in_order = edges.iter().enumerate().collect::<Vec<_>>();
     let (at, edge) = edges_in_order.iter().filter(broken).min_by_key(|(_, edge)| edge.by[1])?;
-    // From the edge's end back to its beginning.
+    // Search from the edge's target back to its source.
     let mut by: HashMap<Version, usize> = HashMap::new();
     let mut queue = VecDeque::from([edge.to]);
     while let Some(version) = queue.pop_front().filter(|version| *version != edge.from) {
@@ -191,13 +186,13 @@ fn circle(versions: usize, edges: &[Edge], judged: &[Guarantee]) -> Option<(Vec<
         version = edges[step].from;
     }
     path[1..].reverse();
-    // What was there at first is first without anybody saying so.
+    // Edges from the initial version need no explanation.
     path.retain(|at| edges[*at].of.is_some());
     Some((path, edge.of?))
 }
 
-/// Which versions are in circles with each other: a number per version (Tarjan, *Depth-first search
-/// and linear graph algorithms*, 1972, without recursion).
+/// The strongly connected component of each version. Iterative form of Tarjan, *Depth-first search and linear graph
+/// algorithms*, 1972.
 fn components(versions: usize, edges: &[Edge], after: &HashMap<Version, Vec<usize>>) -> Vec<usize> {
     const NONE: usize = usize::MAX;
     let next = |version: Version, n: usize| after.get(&version).and_then(|edges| edges.get(n)).copied();

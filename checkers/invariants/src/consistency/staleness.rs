@@ -1,24 +1,20 @@
-//! How old what was read had become. A measurement; it judges only that reads show something that
-//! was written.
+//! Measures the staleness of reads on registers with unique writes.
 //!
-//! For registers in which each value is written once. A write *surely overwrote* a value before a
-//! read if it was invoked after the value's own write had succeeded, and was over before the read
-//! was invoked. A read is *stale* if there is such a write:
+//! A write *definitely overwrote* a value before a read if it was invoked after the value's write succeeded and
+//! completed before the read was invoked. Such a read is *stale*:
 //!
-//! - by how long: from the moment at which the value was first surely overwritten to the read's
-//!   invocation; no clock of the target's takes part (Δ of Golab, Li and Shah, *Analyzing
-//!   Consistency Properties for Fun and Profit*, PODC 2011, bounded from below);
-//! - by how many versions: the number of such writes.
+//! - in time: from the first definite overwrite to the read's invocation, without using the target's clocks (a lower
+//!   bound on the Δ of Golab, Li and Shah, *Analyzing Consistency Properties for Fun and Profit*, PODC 2011);
+//! - in versions: the number of such writes.
 //!
-//! **k-atomicity** (Aiyer, Alvisi and Bazzi, DISC 2005): there is an order of the operations that
-//! agrees with real time and in which every read shows one of the last *k* values written; *k* = 1
-//! is linearizability. `k_at_least` is one more than the most versions by which a read is stale;
-//! `k_at_most` is what one order needs that puts each write as late as it can be, and each read as
-//! early (not given if there is a cas). If they are equal, that is *k*. (Deciding *k* = 2 exactly
-//! takes the zones of Gibbons and Korach; for larger *k* no fast algorithm is known.) O(n log n).
+//! **k-atomicity** (Aiyer, Alvisi and Bazzi, DISC 2005): in some order consistent with real time, every read returns
+//! one of the last *k* writes; *k* = 1 is linearizability. `k_at_least` is the maximum version staleness plus one.
+//! `k_at_most` is the *k* of the order with the latest possible writes and earliest possible reads, and is omitted if
+//! there is a cas. Equal bounds determine *k*. (Deciding *k* = 2 exactly needs the zones of Gibbons and Korach; no fast
+//! algorithm is known for larger *k*.) O(n log n).
 //!
-//! A read of a value that nobody wrote, or that was over before the value's write began, is a
-//! violation: no *k* allows it.
+//! The only violations are reads that no *k* allows: the value was never written, or its write began after the read
+//! completed.
 
 use duress_checker_api::{Run, Settings, Table, text};
 
@@ -35,7 +31,7 @@ pub(crate) const STALENESS: Judgement = Judgement {
     judge,
 };
 
-/// How many stale reads are told.
+/// Maximum number of stale reads listed.
 const SHOWN: usize = 10;
 
 /// A stale read.
@@ -43,7 +39,7 @@ struct Stale {
     read: usize,
     versions: usize,
     nanos: Option<u64>,
-    /// The first write that surely overwrote what it shows.
+    /// The first write that definitely overwrote the value read.
     by: usize,
 }
 
@@ -103,7 +99,7 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
     Ok(versions.finish(findings, &format!("measured, {} surely stale; {k}", stale.len())))
 }
 
-/// Reads that were over before the write of what they show began.
+/// Reports reads that completed before their source write was invoked.
 fn tell_early(versions: &Versions<'_>, findings: &mut Findings) {
     for (at, access) in versions.accesses.iter().enumerate() {
         let Some(source) = access.source else { continue };
@@ -120,7 +116,7 @@ fn op<'v>(versions: &'v Versions<'_>, access: usize) -> &'v duress_core::history
     &versions.history.operations[versions.operation(access)]
 }
 
-/// When an access is surely over: only operations that succeeded are.
+/// The completion index of a successful access, otherwise `u64::MAX`.
 fn over(versions: &Versions<'_>, access: usize) -> u64 {
     let operation = op(versions, access);
     if operation.outcome == duress_core::history::Outcome::Ok { end(operation) } else { u64::MAX }
@@ -128,9 +124,8 @@ fn over(versions: &Versions<'_>, access: usize) -> u64 {
 
 /// The stale reads of one register.
 fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
-    // Writes by the ends that are known, and those ends; for each read, those that began after the
-    // value's write was over and ended before the read began are counted by two sweeps: all that
-    // ended before the read, less those of them that began before the value's write was over.
+    // Successful writes in completion order. A read's staleness is the number of writes that completed before it began,
+    // minus those that began before its source completed.
     let mut writes: Vec<(u64, u64, usize)> = versions
         .accesses
         .iter()
@@ -140,7 +135,7 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
         .filter(|(end, ..)| *end != u64::MAX)
         .collect();
     writes.sort_unstable();
-    // From which place on: of those that began after a place, the first that ended.
+    // Suffix minima: the first write to complete among those invoked after each position.
     let mut by_start: Vec<(u64, u64, usize)> = writes.iter().map(|(end, start, at)| (*start, *end, *at)).collect();
     by_start.sort_unstable();
     let mut earliest: Vec<(u64, usize)> = by_start.iter().map(|(_, end, at)| (*end, *at)).collect();
@@ -148,11 +143,11 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
         earliest[at - 1] = earliest[at - 1].min(earliest[at]);
     }
     let mut stale: Vec<Stale> = Vec::new();
-    // (the value's end, the read's beginning, the number in `stale`)
+    // (source completion, read invocation, index into `stale`)
     let mut asked: Vec<(u64, u64, usize)> = Vec::new();
     for (at, access) in versions.accesses.iter().enumerate().filter(|(_, access)| access.read.is_some()) {
         let began = op(versions, at).invoked.index;
-        // What was there at first was there before all.
+        // The initial value precedes every write.
         let since = access.source.map_or(0, |source| over(versions, source));
         let from = match access.source {
             Some(_) => by_start.partition_point(|(start, ..)| *start <= since),
@@ -164,8 +159,8 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
         asked.push((access.source.map_or(0, |_| since + 1), began, stale.len()));
         stale.push(Stale { read: at, versions: 0, nanos, by });
     }
-    // Counts writes with start ≥ a bound and end < another: writes are put in by their ends, a tree
-    // of counts by their starts.
+    // Count writes with start ≥ `since` and end < `began`: insert them in completion order into a prefix-sum tree
+    // indexed by start.
     asked.sort_unstable_by_key(|(_, began, _)| *began);
     let mut counts = Counts::new(by_start.len());
     let mut put_in = 0;
@@ -180,8 +175,8 @@ fn stale_reads(versions: &Versions<'_>) -> Vec<Stale> {
     stale
 }
 
-/// The k that one order needs: each write as late as it can be, each read as early.
-/// `None` if something both reads and writes: that has to be at one point.
+/// The k of the order with the latest possible writes and earliest possible reads. `None` if an access both reads and
+/// writes, since it must take effect at a single point.
 fn k_at_most(versions: &Versions<'_>) -> Option<usize> {
     if versions.accesses.iter().any(|access| access.read.is_some() && access.write.is_some()) {
         return None;

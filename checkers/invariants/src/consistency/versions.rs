@@ -1,8 +1,8 @@
-//! A history of registers as sessions: who read which write, in which order each process asked.
+//! Extracts session order and reads-from from a register history.
 //!
-//! Each value may be written to a register once, so every read tells which write it saw. A write of
-//! unknown outcome counts exactly if somebody who counts read it; a failed one never. A successful
-//! cas `[from to]` reads `from` and writes `to` at one moment.
+//! Each value may be written to a register only once, so every read identifies its source. An indeterminate write is
+//! included exactly if an included operation read it; a failed write never is. A successful cas `[from to]` atomically
+//! reads `from` and writes `to`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -15,41 +15,41 @@ use crate::describe::{of_key, told};
 use crate::findings::Findings;
 use crate::invariant::Unfit;
 
-/// The number of `nil` where something else was there at first.
+/// The id of `nil` when the initial value is not `nil`.
 const NOTHING: u32 = u32::MAX;
 
-/// What one operation did.
+/// The read and write of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Access {
-    /// Which operation of the history.
+    /// Index of the operation in the history.
     pub(super) operation: usize,
-    /// Which session, and its place there.
+    /// Index of the session; `position` is the index within it.
     pub(super) session: usize,
     pub(super) place: usize,
-    /// Which register.
+    /// Index of the register.
     pub(super) key: usize,
     /// The value read.
     pub(super) read: Option<u32>,
     /// The value written.
     pub(super) write: Option<u32>,
-    /// The access that wrote what this one read; `None` if it read what was there at first.
+    /// The write that this access read from, or `None` for the initial value.
     pub(super) source: Option<usize>,
 }
 
 /// A history as sessions.
 pub(super) struct Versions<'h> {
     pub(super) history: &'h Run<'h>,
-    /// Everything that happened, in the order of the invocations.
+    /// All included accesses in invocation order.
     pub(super) accesses: Vec<Access>,
     /// The accesses of each process, in its order.
     pub(super) sessions: Vec<Vec<usize>>,
     /// The registers' names.
     pub(super) keys: Vec<Option<&'h Value>>,
-    /// Reads of values that nobody wrote; they are no part of `accesses`.
+    /// Reads of values that were never written. Excluded from `accesses`.
     pub(super) thin_air: Vec<usize>,
 }
 
-/// An operation before it is known whether it counts.
+/// An access that may or may not have taken effect.
 struct Draft {
     operation: usize,
     key: usize,
@@ -59,7 +59,7 @@ struct Draft {
 }
 
 impl<'h> Versions<'h> {
-    /// Reads a history of registers. Linear but for hashing.
+    /// Parses a register history in expected linear time.
     pub(super) fn read(history: &'h Run<'h>, initial: &Initial) -> Result<Versions<'h>, Unfit> {
         let mut values = Values::new(history.conventions);
         let mut known_keys: HashMap<Option<&Value>, usize> = HashMap::new();
@@ -72,7 +72,7 @@ impl<'h> Versions<'h> {
             });
             let first = initial.of(operation.op.key.as_ref()).map_or(NIL, |first| values.number(first));
             if let Some((read, write, certain)) = draft(operation, history, &mut values)? {
-                // Whatever was there at first is the version that nobody wrote.
+                // Map the initial value to `NIL`, the version without a writer.
                 let version = |value| match value {
                     value if value == first => NIL,
                     NIL => NOTHING,
@@ -98,7 +98,7 @@ impl<'h> Versions<'h> {
                 return Err(Unfit::new(&history.operations[draft.operation], why));
             }
         }
-        // What counts: what surely happened, and what that read, and so on.
+        // Include definite operations and, transitively, the writes that they read.
         let mut counts: Vec<bool> = drafts.iter().map(|draft| draft.certain).collect();
         let mut unread: Vec<usize> = (0..drafts.len()).filter(|at| counts[*at]).collect();
         while let Some(at) = unread.pop() {
@@ -133,7 +133,7 @@ impl<'h> Versions<'h> {
                 continue;
             }
             let process = history.operations[draft.operation].process.0;
-            // What may come about at any time has no place among what its process did afterwards.
+            // An indeterminate operation is unordered relative to later operations of its process.
             let alone = !draft.certain && last[&process] != draft.operation;
             let mut fresh = || {
                 versions.sessions.push(Vec::new());
@@ -153,7 +153,7 @@ impl<'h> Versions<'h> {
         versions
     }
 
-    /// The access as a person finds it again.
+    /// Describes an access for a report.
     pub(super) fn told(&self, access: usize) -> String {
         let access = &self.accesses[access];
         let key = self.keys[access.key].map_or(String::new(), |key| format!(" on {key}"));
@@ -184,7 +184,7 @@ impl<'h> Versions<'h> {
         }
     }
 
-    /// Figures, and what is said if nothing is wrong.
+    /// Adds the metrics and the summary for a valid history.
     pub(super) fn finish(&self, mut findings: Findings, fine: &str) -> Findings {
         let reads = self.accesses.iter().filter(|access| access.read.is_some()).count();
         findings.figure("reads", reads);
@@ -197,7 +197,7 @@ impl<'h> Versions<'h> {
         findings
     }
 
-    /// Of each register, the sessions that write it and the places at which they do, ascending.
+    /// For each register, the ascending positions of its writes in each session.
     pub(super) fn writes(&self) -> Vec<BTreeMap<usize, Vec<usize>>> {
         let mut writes: Vec<BTreeMap<usize, Vec<usize>>> = vec![BTreeMap::new(); self.keys.len()];
         for access in self.accesses.iter().filter(|access| access.write.is_some()) {
@@ -206,7 +206,7 @@ impl<'h> Versions<'h> {
         writes
     }
 
-    /// The history of each register by itself, which is register 0 there.
+    /// Splits the history by register. Each part has the single key index 0.
     pub(super) fn split(&self) -> Vec<Versions<'h>> {
         let alone = |key: &Option<&'h Value>| Versions {
             history: self.history,
@@ -236,7 +236,7 @@ impl<'h> Versions<'h> {
     }
 }
 
-/// What an operation reads and writes, and whether it surely happened; `None` if it tells nothing.
+/// An operation's read, its write and whether it definitely took effect. `None` if it carries no information.
 #[expect(clippy::type_complexity, reason = "used once, and named by the caller's pattern")]
 fn draft(
     operation: &Operation,

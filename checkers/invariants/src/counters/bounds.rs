@@ -1,9 +1,8 @@
-//! Counters that may lag: every read lies between what surely and what possibly was added.
+//! Checks that each counter read lies between the definite and the possible additions.
 //!
-//! Jepsen's `checker/counter`, for amounts of either sign: a read must lie in `[low, high]`, where
-//! an addition counts surely if it succeeded before the read was invoked, and possibly if it was
-//! invoked before the read was over and didn't fail; `low` sums the positive amounts that count
-//! surely and the negative ones that count possibly, `high` the other way round. O(n log n).
+//! Extends Jepsen's `checker/counter` to negative amounts. An addition is definite if it succeeded before the read was
+//! invoked, and possible if it was invoked before the read completed and did not fail. The lower bound sums definite
+//! positive and possible negative amounts; the upper bound is symmetric. O(n log n).
 
 use duress_checker_api::operation::says_added;
 use duress_checker_api::{Initial, Run, Settings, text};
@@ -20,16 +19,16 @@ pub(crate) const COUNTER_BOUNDS: Judgement = Judgement {
     judge,
 };
 
-/// Sums of amounts up to places of the history.
+/// Prefix sums of amounts by history index.
 #[derive(Default)]
 struct Sums(Vec<(u64, i128)>);
 
-/// What was added, by when it counts surely and possibly, amounts above and below zero apart.
+/// Additions, split into definite and possible, and by sign.
 #[derive(Default)]
 pub(crate) struct Additions([Sums; 4]);
 
 impl Additions {
-    /// An addition that didn't fail.
+    /// Records an addition that did not fail.
     pub(crate) fn add(&mut self, operation: &Operation, amount: i128) {
         let Additions([sure_up, sure_down, maybe_up, maybe_down]) = self;
         let (sure, maybe) = if amount > 0 { (sure_up, maybe_up) } else { (sure_down, maybe_down) };
@@ -39,12 +38,12 @@ impl Additions {
         }
     }
 
-    /// All is added: bounds can be asked for.
+    /// Computes the prefix sums. Call before `bounds`.
     pub(crate) fn ready(self) -> Additions {
         Additions(self.0.map(Sums::ready))
     }
 
-    /// The least and the most that a read can show.
+    /// The lowest and highest values that a read may return.
     pub(crate) fn bounds(&self, read: &Operation) -> (i128, i128) {
         let Additions([sure_up, sure_down, maybe_up, maybe_down]) = self;
         let (from, to) = (read.invoked.index, end(read));
@@ -57,7 +56,7 @@ impl Sums {
         self.0.push((at, amount));
     }
 
-    /// Sorted, each with the sum of all up to it.
+    /// Sorts the entries and replaces amounts with running totals.
     fn ready(mut self) -> Sums {
         self.0.sort_unstable_by_key(|(at, _)| *at);
         let mut sum = 0;
@@ -68,7 +67,7 @@ impl Sums {
         self
     }
 
-    /// The sum of all before a place.
+    /// The sum of the amounts before `position`.
     fn before(&self, place: u64) -> i128 {
         let n = self.0.partition_point(|(at, _)| *at < place);
         n.checked_sub(1).map_or(0, |last| self.0[last].1)

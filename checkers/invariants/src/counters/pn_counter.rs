@@ -1,9 +1,9 @@
-//! Counters that agree in the end.
+//! Eventually consistent counters.
 //!
-//! Maelstrom's `g-counter` and `pn-counter`: once all is healed, every final read gives the sum of what
-//! was surely added and of some of what was perhaps added. Final reads are those after the first that is
-//! marked `:final?`; where none is marked, each process' last one, if no add was in progress any more.
-//! O(n log n) and the number of gaps between possible sums.
+//! Follows Maelstrom's `g-counter` and `pn-counter`: after healing, each final read must equal the sum of all
+//! successful additions and some subset of the indeterminate ones. Final reads start at the first `:final?` marker.
+//! Without a marker, each process's last read is final if no addition was still in progress. O(n log n), plus a cost in
+//! the number of gaps between possible sums.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) const PN_COUNTER: Judgement = Judgement {
     judge,
 };
 
-/// More ranges of possible sums than this are taken as one.
+/// Above this many ranges, the possible sums are merged into one range.
 const MOST: usize = 10_000;
 
 /// The sums that are possible, as ranges in ascending order with gaps between them.
@@ -95,7 +95,7 @@ fn judge(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unfit> {
                 Outcome::Info => perhaps.push(amount),
                 Outcome::Fail => continue,
             }
-            // What is indeterminate may come at any time; it is among the possible sums.
+            // Indeterminate additions may take effect at any time; the possible sums cover them.
             if operation.outcome == Outcome::Ok {
                 last_add = last_add.max(Some(end(operation)));
             }

@@ -29,8 +29,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, Unfit> {
         tell_conflicts(history, key, &holdings, &mut findings);
         granted += holdings.len();
         let asked = |at: usize| &history.operations[at];
-        // Grants in the order in which they were given; a request is bypassed by those that were
-        // invoked after it among the grants before its own: a count of larger ones to the left.
+        // A request is bypassed by each later request that was granted earlier, so count inversions in grant order.
         let mut grants: Vec<(u64, u64, usize)> =
             holdings.iter().map(|h| (h.from, asked(h.acquire).invoked.index, h.acquire)).collect();
         grants.sort_unstable();

@@ -1,24 +1,20 @@
-//! Locks that several may hold: semaphores and read/write locks; and how fairly a lock is granted.
+//! Hold intervals for semaphores, read/write locks and fair mutexes.
 //!
-//! An acquisition surely holds from its successful completion to the invocation of the same
-//! process's next release that doesn't fail; for good, if there is none. That is also the shortest
-//! that it can have held, so there is an order that agrees with real time (Herlihy and Wing, 1990)
-//! if and only if these spans never break the rule. Acquisitions that failed hold nothing; of those
-//! of unknown outcome, nothing is certain. A process may hold several times; each release ends the
-//! acquisition before it. A release by a process that can't hold anything is a violation; one whose outcome
-//! nobody knows may be repeated.
+//! A lock is definitely held from a successful acquire's completion until the process next invokes a release that does
+//! not fail, or forever if there is none. This interval is minimal, so a linearization (Herlihy and Wing, 1990) exists
+//! exactly if the intervals obey the lock's rule. Failed and indeterminate acquires give no interval. Acquires may
+//! nest; each release ends the latest one. A release by a process that cannot hold the lock is a violation, but an
+//! indeterminate release may be retried.
 //!
-//! - `semaphore`: at most *n* permits are held at once, where *n* is the setting. An acquisition takes as
-//!   many as its value says (one if it says none), and a release gives back as many, or all of the last acquisition. Without the
-//!   setting, how many were surely held at once is measured, and the verdict is unknown.
-//! - `rw-lock`: while a process holds exclusively, no other holds. The value, or the function's name,
-//!   says how: `:read`, `:shared`, `acquire-read`, `read-lock`; anything else is exclusive.
-//! - `mutex-fair`: as a mutex, and an acquisition is granted before one that was invoked after it:
-//!   if one is *bypassed* (invoked earlier, granted later), that is a violation, as first come first
-//!   served asks it (Lamport, *A New Solution of Dijkstra's Concurrent Programming Problem*, 1974;
-//!   requests count as made when invoked, since a client can't know when they arrive). Waits are
-//!   measured. A lock with requests that never ended, which nobody can have held when the history
-//!   ended, is *deadlocked*; a request that never ended though a later one was granted *starved*.
+//! - `semaphore`: at most *n* permits are held at once. An operation's value is its number of permits; by default an
+//!   acquire takes one and a release returns the whole last acquisition. If *n* is not configured, the peak is measured
+//!   and the verdict is unknown.
+//! - `rw-lock`: an exclusive holder excludes all other processes. `:read`, `:shared`, `acquire-read` and `read-lock`
+//!   are shared; anything else is exclusive.
+//! - `mutex-fair`: a first-come, first-served mutex (Lamport, *A New Solution of Dijkstra's Concurrent Programming
+//!   Problem*, 1974). A *bypassed* request (invoked earlier, granted later) is a violation. Requests are ordered by
+//!   invocation, since clients cannot observe arrival. Wait times are measured. A lock that is free at the end but has
+//!   pending requests is *deadlocked*; a request that stays pending while a later one is granted is *starved*.
 //!
 //! O(n log n).
 
@@ -32,7 +28,7 @@ use crate::findings::Findings;
 use crate::invariant::Unfit;
 use crate::operations::end;
 
-/// One acquisition that succeeded, and what of it is certain.
+/// The interval in which a successful acquire definitely held the lock.
 #[derive(Clone, Copy)]
 pub(super) struct Holding {
     pub(super) acquire: usize,
@@ -58,7 +54,7 @@ pub(super) fn acquires(operation: &Operation) -> Option<bool> {
     }
 }
 
-/// Whether it is about holding exclusively, or shared, where the function's name or the value says.
+/// Whether the mode is exclusive, if the function name or the value specifies a mode.
 fn exclusive(operation: &Operation) -> Option<bool> {
     let says = |name: &str| match name {
         "read" | "shared" | "r" | "s" => Some(false),
@@ -76,14 +72,15 @@ fn permits(operation: &Operation) -> u64 {
     operation.op.value.as_int().and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0).unwrap_or(1)
 }
 
-/// The holdings of one lock, and releases of nothing. If they are `counted`, releases may give back a part of one, or several.
+/// The hold intervals and unmatched releases of one lock. With `counted`, a release may return part of an acquisition,
+/// or several.
 pub(super) fn holdings(
     history: &Run<'_>,
     operations: &[usize],
     counted: bool,
 ) -> Result<(Vec<Holding>, Vec<usize>), Unfit> {
     let mut holdings: Vec<Holding> = Vec::new();
-    // What each process holds, and how often it may hold besides.
+    // The definite holds of each process, and its number of indeterminate ones.
     let mut held: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     let mut perhaps: BTreeMap<u64, usize> = BTreeMap::new();
     let mut strange = Vec::new();
@@ -107,7 +104,7 @@ pub(super) fn holdings(
                 let mine = held.entry(process).or_default();
                 let mut left = if counted && operation.op.value.as_int().is_some() { permits(operation) } else { 0 };
                 let mut gave = false;
-                // Who says which one it gives back doesn't mean the last.
+                // A release that names a mode ends the latest hold in that mode.
                 let meant = exclusive(operation).filter(|_| !counted);
                 let meant = meant.and_then(|mode| mine.iter().rposition(|number| holdings[*number].exclusive == mode));
                 if let Some(place) = meant {
@@ -121,7 +118,7 @@ pub(super) fn holdings(
                     left = left.saturating_sub(holding.permits);
                     (holding.to, holding.release) = (operation.invoked.index, Some(at));
                     if rest > 0 {
-                        // The others are held on.
+                        // The remaining permits stay held.
                         let kept = Holding { permits: rest, to: u64::MAX, release: None, ..*holding };
                         holding.permits -= rest;
                         mine.push(holdings.len());
@@ -132,7 +129,7 @@ pub(super) fn holdings(
                     }
                 }
                 if gave {
-                    // It may not have happened, and be asked for again.
+                    // An indeterminate release may be retried.
                     *perhaps.entry(process).or_default() += usize::from(outcome == Outcome::Info);
                     continue;
                 }
@@ -154,7 +151,7 @@ pub(super) fn tell_strange(history: &Run<'_>, key: Option<&Value>, strange: &[us
     }
 }
 
-/// Beginnings and ends of holdings, in order: (place, begins, number).
+/// Interval endpoints in order, as (history index, is start, interval index).
 pub(super) fn moments(holdings: &[Holding]) -> BTreeSet<(u64, bool, usize)> {
     let mut moments = BTreeSet::new();
     for (number, holding) in holdings.iter().enumerate() {
@@ -164,7 +161,7 @@ pub(super) fn moments(holdings: &[Holding]) -> BTreeSet<(u64, bool, usize)> {
     moments
 }
 
-/// Who holds, told once.
+/// Describes the given holds and returns their operations.
 pub(super) fn holders(
     history: &Run<'_>,
     holdings: &[Holding],
@@ -181,9 +178,9 @@ pub(super) fn holders(
     (lines, core)
 }
 
-/// Pairs of holdings that overlap and must not; each with the one that began later.
+/// Conflicting pairs of overlapping holds, as (earlier, later).
 fn conflicts(holdings: &[Holding]) -> Vec<(usize, usize)> {
-    // process → what it holds
+    // process → its current holds
     type Held = BTreeMap<u64, BTreeSet<usize>>;
     let mut found = Vec::new();
     let (mut any, mut exclusive) = (Held::new(), Held::new());

@@ -11,7 +11,7 @@ use crate::findings::Findings;
 use crate::invariant::{Judgement, Unfit};
 use crate::operations::by_key;
 
-/// The judge of semaphores, with as many permits as one has where that is known.
+/// The semaphore checker, with the number of permits if known.
 pub(crate) struct Semaphore(Option<u64>);
 
 pub(crate) const SEMAPHORE: Semaphore = Semaphore(None);

@@ -1,23 +1,21 @@
-//! Queues by what went in and what came out.
+//! Compares the elements enqueued with those dequeued.
 //!
-//! Jepsen's `checker/total-queue`, with more care about what can't be known. Of each element:
+//! Follows Jepsen's `checker/total-queue`, but accounts for indeterminacy. An element is:
 //!
-//! - *unexpected*: it came out, and no enqueue of it that didn't fail
-//!   was invoked before it was out;
-//! - *duplicated*: it came out more often than it may have gone in;
-//! - *lost*: it surely went in more often than it came out, and somebody found the queue empty (a dequeue that
-//!   gave `nil` or failed for no other reason, or a drain) by an operation invoked after the enqueue was over;
-//! - *left*: the same, and nobody looked afterwards;
-//! - *recovered*: its enqueue was indeterminate, and it came out;
-//! - *overtaken*: another element went in after this one was in, and was out before the removal of
-//!   this one began (the queue reordered them). Counted only for elements that went in once.
+//! - *unexpected* if it was removed before any enqueue of it that did not fail was invoked;
+//! - *duplicated* if it was removed more often than it may have been enqueued;
+//! - *lost* if it was acknowledged more often than removed, and an operation invoked afterwards found the queue empty
+//!   (a drain, or a dequeue that returned `nil` or failed as empty);
+//! - *left* if it is missing likewise, but no later operation found the queue empty;
+//! - *recovered* if its enqueue was indeterminate and it was removed;
+//! - *overtaken* if an element enqueued strictly later was removed strictly earlier. Only elements enqueued once count.
 //!
-//! Lost and unexpected elements are violations, of `exactly-once-queue` duplicated ones too. An
-//! indeterminate removal may have taken an element: only if more are lost than there are such
-//! removals is it proven, else the verdict is unknown, as it is when elements are left.
-//! Jepsen counts every acknowledged element as lost that never came out, whether somebody looked or not,
-//! and every element as attempted whose enqueue failed; its figures are given besides, under its names
-//! (`lost-count`, …). O(n log n).
+//! Lost and unexpected elements are violations, as are duplicates under `exactly-once-queue`. An indeterminate removal
+//! may have taken an element, so the verdict is unknown unless losses outnumber such removals. It is also unknown if
+//! elements are left.
+//!
+//! Jepsen counts every acknowledged element that was never removed as lost, and failed enqueues as attempts. Its
+//! metrics are also reported under its names (`lost-count`, …). O(n log n).
 
 mod packed;
 
@@ -45,24 +43,24 @@ pub(crate) const EXACTLY_ONCE_QUEUE: Judgement = Judgement {
     judge: |history, settings| judge(history, settings, true),
 };
 
-/// In place of the enqueue of what was there at first.
+/// Stands in for the enqueue of an initial element.
 const AT_FIRST: usize = usize::MAX;
 
-/// What happened to one value.
+/// The operations on one value.
 #[derive(Default)]
 struct Element {
-    /// How often it was there at first.
+    /// Occurrences in the initial state.
     first: usize,
     /// How many enqueues failed.
     failed: usize,
-    /// Enqueues that may have happened, and those that surely did.
+    /// Enqueues that did not fail. `acknowledged` holds those that succeeded.
     may: Vec<usize>,
     sure: Vec<usize>,
-    /// Removals, an operation as often as it took the value out.
+    /// Removing operations, once per copy removed.
     out: Vec<usize>,
 }
 
-/// What an operation does, whichever of its usual names it has.
+/// Maps aliases such as `push` and `pop` to the canonical function.
 fn plain(function: &Function) -> &Function {
     match function.name() {
         "enq" | "offer" | "push" => &Function::Enqueue,
@@ -121,7 +119,7 @@ fn one<'h>(
     for value in given(initial, key) {
         elements.entry(value).or_default().first += 1;
     }
-    // The last operation that found the queue empty, and how many perhaps took something.
+    // The last operation that found the queue empty, and the number of indeterminate removals.
     let mut found_empty: Option<usize> = None;
     let (mut perhaps, mut drains_perhaps, mut dequeued) = (0, false, 0);
     for number in operations {
@@ -137,7 +135,7 @@ fn one<'h>(
                 elements.entry(operation.result.as_ref().unwrap_or(&Value::Nil)).or_default().out.push(*number);
                 dequeued += 1;
             }
-            // Who wasn't answered saw nothing.
+            // Other failures reveal nothing about the queue.
             (Function::Dequeue, Outcome::Fail) if !says_empty(operation.error.as_ref()) => {}
             (Function::Dequeue, Outcome::Ok | Outcome::Fail) => found_empty = found_empty.max(Some(*number)),
             (Function::Dequeue, Outcome::Info) => perhaps += 1,
@@ -167,7 +165,7 @@ fn one<'h>(
             (first_out, sure) => {
                 recovered += usize::from(first_out.is_some() && sure.is_none() && element.first == 0);
                 duplicated.extend(element.out.get(element.may.len() + element.first).map(|again| (*again, *value)));
-                // What came out may be any of those that went in: as many as came out are accounted for.
+                // Copies are interchangeable, so each removal accounts for one enqueue.
                 let first = if found_empty.is_some() { element.first } else { 0 };
                 let before = element.sure.iter().copied().filter(|add| end(at(*add)) < looked);
                 let expected: Vec<usize> = std::iter::repeat_n(AT_FIRST, first).chain(before).collect();
@@ -220,7 +218,7 @@ fn one<'h>(
         findings.doubts.push(format!("{n}{of} never came out, and nobody emptied the queue after them."));
     }
     for element in elements.values() {
-        // As Jepsen counts: whatever was asked may have happened, and what failed was asked too.
+        // Jepsen counts failed enqueues as attempts that may have taken effect.
         let (asked, sure, out) = (element.may.len() + element.failed, element.sure.len(), element.out.len());
         let ok = out.min(asked);
         let counts = [
@@ -265,7 +263,7 @@ fn says_empty(error: Option<&Value>) -> bool {
 
 /// How many elements were overtaken.
 fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, Element>) -> usize {
-    // (put in from, to; out from, to) of those that went in and came out once, by one dequeue.
+    // The enqueue and dequeue intervals of elements with exactly one of each.
     let mut once: Vec<(u64, u64, u64, u64)> = Vec::new();
     for element in elements.values() {
         if let ([add], [out]) = (&element.may[..], &element.out[..]) {
@@ -275,7 +273,7 @@ fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, Element>) -> usize {
             }
         }
     }
-    // Of those put in from a place on, the earliest that any was out.
+    // Suffix minima of dequeue completions, in enqueue order.
     once.sort_unstable();
     let mut earliest: Vec<u64> = once.iter().map(|(.., out)| *out).collect();
     for at in (1..earliest.len()).rev() {

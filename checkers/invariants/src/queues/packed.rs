@@ -67,7 +67,7 @@ pub fn check_packed(name: &str, history: &Compact, settings: &Settings) -> Optio
     let mut is_skipped: Vec<bool> = elements.iter().map(|element| element.is_delivered(rows)).collect();
     // One delivered element stays, so that the ordinary checker sees a queue that was used.
     is_skipped.iter_mut().find(|skipped| **skipped).into_iter().for_each(|skipped| *skipped = false);
-    // Of dequeues that took nothing, only the last with each outcome and error matters.
+    // Among dequeues without a value, only the last with each outcome and error matters.
     let mut seen = BTreeSet::new();
     let is_needed = |at: &usize| match &rows[*at] {
         row if row.value != NIL => !is_skipped[*index.slot(row.value.into()) as usize],

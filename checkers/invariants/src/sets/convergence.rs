@@ -5,9 +5,9 @@
 //! | acknowledged | its add succeeded |
 //! | lost | acknowledged, and in no node's final read |
 //! | stale | acknowledged, in one node's final read and missing in another's |
-//! | unexpected | read, though nobody asked for it, or its add definitely failed |
-//! | recovered | its add was indeterminate, and it is there: it happened |
-//! | never read | its add was indeterminate, and it isn't there: it didn't, or was undone |
+//! | unexpected | read, but never added, or its add definitely failed |
+//! | recovered | its add was indeterminate, and it is present |
+//! | never read | its add was indeterminate, and it is absent |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use duress_checker_api::{Class, Judge, Report, Run, Settings, Table, text};
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
 
-/// How many elements are named.
+/// Maximum number of elements listed.
 const SHOWN: usize = 12;
 
 /// Checks that no acknowledged element is lost and no element appears from nowhere.
@@ -24,11 +24,11 @@ pub struct Set {
     /// Every node must have every acknowledged element at the end; otherwise stale nodes are only
     /// reported.
     pub require_convergence: bool,
-    /// So many of a run's nodes, the last ones, hold no elements: no client asks them.
+    /// The number of trailing nodes that are witnesses: they store no elements and serve no clients.
     pub witnesses: usize,
 }
 
-/// All that is known of one element's adds.
+/// A summary of one element's adds.
 #[derive(Clone, Copy)]
 struct Added {
     /// Position of the first invocation.
@@ -249,7 +249,7 @@ fn added<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Value, Added> {
     added
 }
 
-/// Whether an operation is one of a set's, with a result that a set can give.
+/// Whether an operation and its result are well-formed for a set.
 fn fits(operation: &Operation) -> bool {
     match (&operation.op.f, operation.outcome) {
         (Function::Add, _) => true,
@@ -282,8 +282,8 @@ fn unexpected<'r>(run: &'r Run<'_>, added: &BTreeMap<&Value, Added>) -> Vec<(&'r
     first.into_iter().collect()
 }
 
-/// The last successful final read of each node, and how many final reads did not succeed. A node
-/// is the one that answered or, where that isn't known, the one that was asked.
+/// The last successful final read of each node, and the number of unsuccessful ones. A read belongs to the responding
+/// node if known, otherwise to the contacted node.
 fn finals<'a>(run: &'a Run<'_>) -> (BTreeMap<&'a Host, Final<'a>>, usize) {
     let mut finals = BTreeMap::new();
     let mut refused = 0;

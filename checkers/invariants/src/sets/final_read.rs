@@ -1,15 +1,13 @@
-//! A set that is read at the end.
+//! Checks a set against its last successful read.
 //!
-//! Jepsen's `checker/set`: elements are added, each once, and the last successful read is what
-//! remains of them. An element is *lost* if its add succeeded before that read was invoked and it
-//! is missing; *unexpected* if nobody asked for it, or its add definitely failed, and it is there;
-//! *recovered* if its add was indeterminate and it is there. Lost and unexpected elements are
-//! violations; without a read nothing is known. Linear but for hashing.
+//! Follows Jepsen's `checker/set`, where each element is added once. A missing element is *lost* if its add succeeded
+//! before the read was invoked. A present element is *unexpected* if it was never added or its add failed, and
+//! *recovered* if its add was indeterminate. Lost and unexpected elements are violations; without a read the verdict is
+//! unknown. Expected linear time.
 //!
-//! Two differences from Jepsen's: an element whose add failed is unexpected (there it counts as
-//! attempted, and is recovered if it is there), and an add that was not over when the read began may be
-//! missing. Jepsen's own figures are given beside ours, under its names: `attempt-count`,
-//! `acknowledged-count`, `ok-count`, `lost-count`, `recovered-count`, `unexpected-count`.
+//! Unlike in Jepsen, an element whose add failed is unexpected rather than recovered, and an add concurrent with the
+//! read may be missing. Jepsen's metrics are also reported under its names: `attempt-count`, `acknowledged-count`,
+//! `ok-count`, `lost-count`, `recovered-count`, `unexpected-count`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

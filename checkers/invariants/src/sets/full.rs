@@ -1,20 +1,17 @@
-//! Sets that are read again and again: what became of every element.
+//! Tracks every element of a set across repeated reads.
 //!
-//! Jepsen's `checker/set-full`. An element is *known* from the first moment at which an add of it
-//! had succeeded or a read that shows it was over. Reads are in the order of their invocations. An
-//! element is
+//! Follows Jepsen's `checker/set-full`. An element is *known* once its add succeeds or a read containing it completes.
+//! With reads ordered by invocation, an element is:
 //!
-//! - *stable* if the last read that shows it began after the last read that doesn't;
-//! - *lost* if it was known before the last read that doesn't show it began, and no later read
-//!   shows it;
+//! - *stable* if the last read containing it began after the last read missing it;
+//! - *lost* if it was known before the last read missing it began, and no later read contains it;
 //! - *never read* otherwise: it was added too late, or never.
 //!
-//! A stable element was *stale* if some read that began after it was known didn't show it; how long
-//! after it became known the last such read began is its latency. Lost elements, elements that
-//! nobody added (or whose add failed), and elements that stand twice in one read are violations;
-//! stale ones are counted. Jepsen's figures are given under its names besides (`stable-count`, …).
-//! Without a stable element nothing is known. Linear in the length of all
-//! reads, but for hashing and sorting.
+//! A stable element is *stale* if a read that began after it was known missed it. Its latency runs from becoming known
+//! to the start of the last such read. Lost elements, elements whose add failed or never happened, and duplicates
+//! within a read are violations; stale elements are only counted. Without a stable element the verdict is unknown.
+//! Jepsen's metrics are also reported under its names (`stable-count`, …). Linear in the total size of the reads, apart
+//! from hashing and sorting.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,14 +30,14 @@ pub(crate) const SET_FULL: Judgement = Judgement {
     judge,
 };
 
-/// What is known of an element.
+/// The observations of one element.
 #[derive(Default)]
 struct Element {
-    /// The add that showed first that it is there, or the read; neither if it was there at first.
+    /// The moment the element became known, and the add or read responsible (`None` for an initial element).
     known: Option<(Moment, Option<usize>)>,
     /// Its first add that may have happened.
     added: Option<usize>,
-    /// Of the reads by their invocations: the last that shows it, and the last that does not.
+    /// The last read, by invocation, that contains the element. `absent` is the last that misses it.
     present: Option<usize>,
     absent: Option<usize>,
 }
@@ -161,7 +158,7 @@ fn one<'h>(
         let operation = &history.operations[*at];
         let Some(end) = operation.completed else { continue };
         for element in read {
-            // An element can't be seen before anybody asked for it.
+            // An element cannot be read before its add is invoked.
             let added = elements.get(*element).and_then(|element| element.added);
             let possible = added.is_some_and(|add| history.operations[add].invoked.index < end.index);
             if possible || was_there(initial, key, element) {
@@ -228,8 +225,8 @@ fn one<'h>(
     Ok(())
 }
 
-/// Of each element the last read that shows it and the last that does not. Linear in the length of
-/// all reads: from the last read on backwards, those that all reads so far show are kept.
+/// Sets `present` and `absent` for each element. Scans the reads backwards while keeping their intersection, which is
+/// linear in their total size.
 fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, Element>) {
     let mut everywhere: Option<Vec<&Value>> = None;
     for (number, (_, read)) in reads.iter().enumerate().rev() {

@@ -20,7 +20,7 @@ fn adds(operation: &Operation) -> Result<bool, Unfit> {
     Ok(adds)
 }
 
-/// `that nobody added`, or `whose add had failed` if somebody tried.
+/// Explains `all` unexpected elements, of which `tried` had a failed add.
 fn nobody(all: usize, tried: usize) -> &'static str {
     match tried {
         0 => "that nobody added",

@@ -1,4 +1,4 @@
-//! Logs that differ although they must be the same.
+//! Detects diverging logs by their digests.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use duress_core::history::{Host, Time};
 use super::Findings;
 use super::shards::Shard;
 
-/// How many digests of the first index are told.
+/// Maximum number of digests listed for the first diverging index.
 const SHOWN: usize = 6;
 
-/// Different digests at the same index: of two nodes, or of one that rewrote what it had
-/// committed. Index zero is the empty log and means nothing.
+/// Reports different digests at one index, from two nodes or from a node that rewrote committed entries. Ignores index
+/// zero, the empty log.
 pub(super) fn diverged(shard: &Shard<'_>, findings: &mut Findings) {
-    // index → digest → who first said so, and when
+    // index → digest → time and node of the first report
     let mut digests: BTreeMap<u64, BTreeMap<u64, (Time, &Host)>> = BTreeMap::new();
     for (at, report) in shard.reports() {
         if let (Some(index), Some(digest)) = (report.index.filter(|index| *index > 0), report.digest) {

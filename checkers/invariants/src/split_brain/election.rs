@@ -1,5 +1,4 @@
-//! Elections: whether somebody leads, how often that changes, and how long nobody does. By what
-//! nodes say of themselves, so these are figures and remarks, never violations.
+//! Election statistics. They rely on self-reported roles, so they are metrics and remarks, never violations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,23 +8,23 @@ use duress_core::history::{Host, Phase, Time};
 
 use super::{deaths, reports};
 
-/// The elections of a run. A node leads from when it says so until it says otherwise, its process
-/// ends, or the run does; of several, the one of the highest term counts.
+/// The elections of a run. A node leads from reporting so until it reports otherwise, dies, or the run ends. Among
+/// several leaders, the highest term wins.
 pub(super) struct Elections {
-    /// When the first leader said so.
+    /// The time of the first leadership report.
     first: Option<Time>,
-    /// How often another node came to lead than led last.
+    /// The number of leader changes.
     changes: usize,
-    /// The longest that nobody led, after the first did.
+    /// The longest leaderless period after the first election.
     without: Duration,
-    /// Who leads at the end.
+    /// The leader at the end of the run.
     last: Option<Host>,
     /// From the first leader to the end.
     lasted: Duration,
 }
 
 impl Elections {
-    /// Reads them off a run. O(n log n) in the reports.
+    /// Computes the statistics. O(n log n) in the reports.
     pub(super) fn of(run: &Run<'_>) -> Elections {
         let mut said: Vec<(Time, &Host, Option<u64>)> = reports(run)
             .filter(|(_, report)| report.role.is_some() || report.term.is_some())
@@ -36,7 +35,7 @@ impl Elections {
         let mut elections =
             Elections { first: None, changes: 0, without: Duration::ZERO, last: None, lasted: Duration::ZERO };
         let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
-        // Who led last, and since when nobody does.
+        // The last leader, and the start of the current leaderless period.
         let (mut led, mut nobody): (Option<&Host>, Option<Time>) = (None, None);
         for (at, node, term) in said {
             match term {
@@ -64,7 +63,7 @@ impl Elections {
         elections
     }
 
-    /// What is worth a remark: that nobody leads at the end, though all was healed.
+    /// A remark if the run ends without a leader despite healing.
     pub(super) fn remark(&self, run: &Run<'_>) -> Option<String> {
         let healed = run.phase_start(Phase::Recovery)?;
         if self.last.is_some() {
@@ -74,7 +73,7 @@ impl Elections {
         Some(format!("Remark: nobody says that it leads at the end, {took} after everything was healed."))
     }
 
-    /// Figures by name.
+    /// Metrics by name.
     pub(super) fn figures(&self) -> Vec<(&'static str, f64)> {
         let minutes = self.lasted.as_secs_f64() / 60.0;
         let mut figures = vec![

@@ -8,10 +8,10 @@ use duress_core::history::{Host, Operation, Outcome, Time};
 use super::shards::Shard;
 use super::{Findings, acknowledged};
 
-/// How many terms or pairs are told one by one.
+/// Maximum number of terms or leader pairs listed.
 const SHOWN: usize = 5;
 
-/// An acknowledgement of something that changes the target's state.
+/// A reply attributed to a node and a term.
 #[derive(Clone, Copy)]
 struct Act<'r> {
     operation: usize,
@@ -22,14 +22,12 @@ struct Act<'r> {
     at: Time,
 }
 
-/// The acknowledgements of which it is known who gave them in which term, in the order in which
-/// they arrived.
+/// Write acknowledgements with a known node and term, in completion order.
 fn acts<'r>(shard: &Shard<'r>) -> Vec<Act<'r>> {
     answers(shard, acknowledged)
 }
 
-/// The answers of this kind of which it is known who gave them in which term, in the order in which they
-/// arrived.
+/// Replies that match `kind` and have a known node and term, in completion order.
 fn answers<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<Act<'r>> {
     let run = shard.run;
     let act = |(operation, span): (usize, &Span)| {
@@ -77,18 +75,17 @@ pub(super) fn same_term(shard: &Shard<'_>, findings: &mut Findings) {
     findings.violation(format!("Two leaders in one term: {names} both led in term {term}."), lines);
 }
 
-/// What a node did in one term after another had taken over.
+/// A node's replies in one term after another node took over.
 struct Late<'r> {
     acts: Vec<Act<'r>>,
     /// The first acknowledgement in a higher term by another node.
     takeover: Act<'r>,
 }
 
-/// A node went on acknowledging after another had acknowledged something in a higher term.
+/// Reports nodes that acknowledged writes after another node did so in a higher term.
 ///
-/// In a target with one leader at a time this can't be: what the newer leader acknowledged needed
-/// a majority (or whatever the target relies on) that had moved on to the newer term, so nothing
-/// asked for after that can succeed in the older one.
+/// The new leader's write needed a quorum that had moved to the new term, so no later request can succeed in the old
+/// term.
 pub(super) fn acted(shard: &Shard<'_>, findings: &mut Findings) {
     let (run, acts) = (shard.run, acts(shard));
     findings.attributed += acts.iter().filter(|act| !run.operations[act.operation].op.is_probe()).count();
@@ -104,9 +101,8 @@ pub(super) fn acted(shard: &Shard<'_>, findings: &mut Findings) {
     }
 }
 
-/// A node went on answering reads as leader, on the strength of its belief alone, after another had
-/// acknowledged a write in a higher term. Where nodes that don't lead answer reads as well, a read is no
-/// act of a leader.
+/// Reports deposed leaders that served reads after another node acknowledged a write in a higher term. Skipped if
+/// followers also serve reads.
 pub(super) fn served(shard: &Shard<'_>, findings: &mut Findings) {
     let run = shard.run;
     let led: BTreeSet<(&Host, u64)> = shard
@@ -155,8 +151,7 @@ pub(super) fn served(shard: &Shard<'_>, findings: &mut Findings) {
     }
 }
 
-/// What nodes did (of `deeds`) although, before it was asked for, another had acknowledged something in a
-/// higher term; by node and term.
+/// Groups by node and term the `candidates` that were invoked after another node acknowledged a write in a higher term.
 fn deposed<'r>(acts: &[Act<'r>], deeds: Vec<Act<'r>>) -> Vec<Late<'r>> {
     // node → its acknowledgement in the highest term so far
     let mut highest: BTreeMap<&Host, Act<'_>> = BTreeMap::new();

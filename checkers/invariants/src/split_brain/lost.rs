@@ -1,11 +1,10 @@
-//! Acknowledged writes that are missing after the heal, as far as final reads prove it.
+//! Finds acknowledged writes that the final reads prove lost.
 //!
-//! For registers: a final read that shows a value proves an acknowledged write of another value
-//! lost if every operation that can have set the value shown was over before the write was asked
-//! for. Then no order puts the value after the write, whatever else happened to the register. A
-//! write counts as lost only if every final read of its register proves it.
+//! A final register read proves a write of another value lost if every possible source of the value read completed
+//! before that write was invoked: no order can then put the value after the write. All final reads of the register must
+//! prove the loss.
 //!
-//! For sets: an acknowledged element that no final read shows.
+//! An acknowledged set element is lost if no final read contains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +13,10 @@ use duress_core::history::{Function, Operation, Outcome, Phase, Value};
 
 use super::{Findings, acknowledged};
 
-/// How many lost writes are told one by one.
+/// Maximum number of lost writes listed.
 const SHOWN: usize = 8;
 
-/// A lost write, and the final read that shows what is there instead.
+/// A lost write and the final read that proves the loss.
 struct Lost {
     write: usize,
     read: usize,
@@ -37,7 +36,7 @@ pub(super) fn missing(run: &Run<'_>, findings: &mut Findings) -> usize {
         run.operations[first.write].ended().unwrap_or_default(),
         run.operations[last.write].ended().unwrap_or_default(),
     );
-    // By the node that acknowledged them and the client host that was told so.
+    // Group by acknowledging node and client host.
     let mut sides: BTreeMap<(String, String), usize> = BTreeMap::new();
     for lost in &lost {
         let operation = &run.operations[lost.write];
@@ -82,7 +81,7 @@ fn is_final(run: &Run<'_>, at: usize) -> bool {
     run.operations[at].outcome == Outcome::Ok && run.phase_at(run.spans[at].invoked) >= Phase::Final
 }
 
-/// What an operation sets its register to, if it takes effect.
+/// The value that an operation writes if it takes effect.
 fn sets(operation: &Operation) -> Option<&Value> {
     RegisterOp::of(&operation.op)?.sets()
 }
@@ -92,7 +91,7 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
     struct Register {
         /// Operations that set it or may have, in the order of their invocations.
         setters: Vec<usize>,
-        /// Final reads with what they showed.
+        /// Successful final reads.
         finals: Vec<usize>,
     }
     let mut registers: BTreeMap<&Value, Register> = BTreeMap::new();
@@ -127,8 +126,7 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<Lost> {
 
 /// Two positions of the history. Every acknowledged write between them is lost.
 struct Proof {
-    /// Everything that can have set what the final reads show was over at this position; `None`
-    /// if that is what the register held at first.
+    /// The position by which all possible sources of the final values completed. `None` for the initial value.
     shown_over: Option<usize>,
     /// The first final read began at this position.
     reads_began: usize,
@@ -136,9 +134,9 @@ struct Proof {
     read: usize,
 }
 
-/// What the final reads of a register prove, if each of them proves something.
+/// The loss window that all final reads of a register agree on, if any.
 fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<Proof> {
-    // value → where the last that can have set it was over; `None` if that isn't known
+    // value → completion of its last possible writer, or `None` if indeterminate
     let mut over: BTreeMap<&Value, Option<usize>> = BTreeMap::new();
     for at in setters {
         let Some(value) = sets(&run.operations[*at]) else { continue };
@@ -152,7 +150,7 @@ fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<Proof> {
         match over.get(shown) {
             Some(end) => shown_over = shown_over.max(Some((*end)?)),
             None if *shown == Value::Nil => {}
-            // That nobody set it is another checker's matter.
+            // Other checkers report values that were never written.
             None => return None,
         }
     }
@@ -160,7 +158,7 @@ fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<Proof> {
     Some(Proof { shown_over, reads_began, read: *finals.last()? })
 }
 
-/// What a read of a whole set gave.
+/// The elements returned by a read of a whole set.
 fn elements(operation: &Operation) -> Option<&[Value]> {
     match (&operation.op.f, &operation.op.key, &operation.result) {
         (Function::Read, None, Some(elements)) => elements.as_elements(),

@@ -75,7 +75,7 @@ impl Judge for SplitBrain {
         };
         report.core = findings.violations.first().map(|first| first.core.clone()).unwrap_or_default();
         for violation in findings.violations {
-            // What the report opens with needn't be said again.
+            // Do not repeat the summary.
             if violation.summary != report.summary {
                 report.explanation.push(violation.summary);
             }
@@ -101,13 +101,13 @@ impl Judge for SplitBrain {
     }
 }
 
-/// When which node's process ended.
+/// The time and node of each process kill.
 fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
     let deadly = run.faults.iter().filter(|fault| kills(&fault.kind));
     deadly.flat_map(|fault| fault.hosts.iter().filter_map(|host| Some((fault.start?, host))))
 }
 
-/// What has been found so far.
+/// Findings accumulated across shards.
 #[derive(Default)]
 struct Findings {
     violations: Vec<Violation>,
@@ -135,7 +135,7 @@ impl Findings {
         self.shown_by(Vec::new(), summary, lines);
     }
 
-    /// One that these operations show.
+    /// Adds a violation with the operations of its counterexample.
     fn shown_by(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
         core.sort_unstable();
         core.dedup();
@@ -143,7 +143,7 @@ impl Findings {
     }
 }
 
-/// What nodes said, in order.
+/// Node observations in order.
 fn reports<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)> {
     run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Observation(report) => Some((event.time, report)),
@@ -151,15 +151,14 @@ fn reports<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)>
     })
 }
 
-/// Nobody ever said that it leads, or answered in a term. (A term of zero alone means nothing:
-/// the first one of a primary-backup target may be numbered so.)
+/// Whether no node ever reported leadership or a nonzero term. Term zero alone is inconclusive: a primary-backup target
+/// may start there.
 fn leaderless(run: &Run<'_>) -> bool {
     reports(run).all(|(_, report)| !report.leads && report.term.unwrap_or(0) == 0)
         && run.operations.iter().all(|operation| operation.term.unwrap_or(0) == 0)
 }
 
-/// Whether an operation changes something of the target's when it succeeds: all do that are not known
-/// to look only.
+/// Whether an operation changes the target's state. Assumed unless the operation is known to be read-only.
 fn changes(op: &Op) -> bool {
     match &op.f {
         f if f.reads() => false,

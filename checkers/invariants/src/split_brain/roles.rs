@@ -86,8 +86,8 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut Findings) {
     let conflicts = by_key.values().filter_map(|writes| conflict(run, &tenures, writes));
     let Some(Conflict(writes)) = conflicts.min_by_key(|Conflict([.., last])| last.operation) else { return };
     let (summary, mut lines) = describe(run, &tenures, writes);
-    // A client that finds the leader by itself and does not name it has its writes attributed to the node that it
-    // was told to ask. That shows as writes acknowledged by followers.
+    // If a client follows redirects without naming the responding node, its writes are attributed to its assigned node.
+    // They then appear to be acknowledged by followers.
     let names_the_node = run.operations.iter().any(|operation| match (&operation.client, &operation.node) {
         (Some(client), Some(node)) => client.node != *node,
         _ => false,

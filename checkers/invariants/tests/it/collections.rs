@@ -17,7 +17,7 @@ fn read(operation: &Operation) -> Vec<i64> {
     elements.iter().filter_map(Value::as_int).collect()
 }
 
-/// Elements, each added once, and reads of some of them: mostly of those already asked for.
+/// Generates unique adds, and reads that mostly return elements whose add was already invoked.
 fn sets(draws: &Draws, operations: u64, add: &str, strange: bool) -> Imported {
     let adds = |n: u64| draws.below(&[1, n], 5) < 3;
     history(draws, operations, 3, |n, _| {
@@ -70,7 +70,7 @@ fn elements_are_stable_lost_or_never_read() {
         for add in of(&history, "add") {
             let element = add.op.value.as_int().unwrap();
             let shows = |read_of: &&&Operation| read(read_of).contains(&element);
-            // A read that was over before anybody asked for the element can't show it.
+            // A read cannot return an element whose add was invoked after the read completed.
             let early = reads.iter().any(|r| shows(&r) && (end(r) < add.invoked.index || add.outcome == Outcome::Fail));
             unexpected += u64::from(early);
             if add.outcome == Outcome::Fail || early {
@@ -111,7 +111,7 @@ fn elements_are_stable_lost_or_never_read() {
     tally.both();
 }
 
-/// The least and the most that a counter can show are those of all subsets of what is uncertain.
+/// The counter bounds equal the extremes over all subsets of the indeterminate additions.
 #[test]
 fn counters_lie_between_all_subsets() {
     let mut tally = Tally::default();
@@ -221,7 +221,7 @@ fn queues_by_what_went_in_and_came_out() {
         let report = judge("exactly-once-queue", &history);
         assert_eq!(report.verdict == Verdict::Invalid, wrong || duplicated > 0, "{n}: {report:?}");
         once.note(report.verdict);
-        // Of elements that went in and came out once each, those that another overtook.
+        // Count overtaken elements among those enqueued and dequeued exactly once.
         let single = |value: &i64| {
             let adds: Vec<_> = of(&history, "enqueue")
                 .filter(|o| o.op.value.as_int() == Some(*value) && o.outcome != Outcome::Fail)
@@ -301,7 +301,7 @@ fn balances_are_what_transfers_made() {
             let outcome = outcome(&draws, n);
             if draws.below(&[2, n], 2) == 0 {
                 let (from, to) = if draws.below(&[3, n], 2) == 0 { (0, 1) } else { (1, 0) };
-                // Sometimes it is lost though it succeeded, or happens though it didn't.
+                // Occasionally drop a successful transfer or apply an unsuccessful one.
                 if (outcome == Outcome::Ok) != (draws.below(&[4, n], often) == 0) {
                     balances[from] -= amount;
                     balances[to] += amount;
@@ -320,7 +320,7 @@ fn balances_are_what_transfers_made() {
                 _ => field("amount"),
             }
         };
-        // Whether reads can be explained if the account had `first` at first.
+        // Whether the initial balance `first` explains all reads.
         let explained = |account: i64, first: i64| {
             of(&history, "read").filter(|read| read.outcome == Outcome::Ok).all(|read| {
                 let Some(Value::Map(entries)) = &read.result else { return true };

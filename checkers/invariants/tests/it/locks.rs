@@ -6,7 +6,7 @@ use duress_formats::Imported;
 
 use super::random::{Asked, Draws, HISTORIES, Tally, draws, end, figure, history, judge, judge_with};
 
-/// Processes that acquire and release in turn, often side by side.
+/// Generates concurrent processes that alternately acquire and release.
 fn locks(draws: &Draws, operations: u64, value: impl Fn(u64) -> Value) -> Imported {
     let mut holds = std::collections::BTreeMap::new();
     history(draws, operations, 3, |n, process| {
@@ -22,7 +22,7 @@ fn locks(draws: &Draws, operations: u64, value: impl Fn(u64) -> Value) -> Import
     })
 }
 
-/// What is surely held: (acquire, from, to).
+/// Definite hold intervals: (acquire, from, to).
 fn held(history: &Imported) -> Vec<(usize, u64, u64)> {
     let ok = |at: &usize| {
         let o = &history.operations[*at];
@@ -39,7 +39,7 @@ fn held(history: &Imported) -> Vec<(usize, u64, u64)> {
     (0..history.operations.len()).filter(ok).map(|at| (at, end(&history.operations[at]), until(at))).collect()
 }
 
-/// How many permits are surely held at once at most: each is a thing of its own, with the acquisition it came by.
+/// The peak number of permits definitely held, tracking each permit individually.
 fn most_permits(history: &Imported) -> Option<u64> {
     let mut changes: Vec<(u64, i64)> = Vec::new();
     let mut held: std::collections::BTreeMap<u64, Vec<usize>> = std::collections::BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Tiny random histories, and what all oracles ask of them.
+//! Small random histories and helpers for the oracle tests.
 
 use duress_checker_api::{Report, Run, Settings, Verdict};
 use duress_core::history::{Conventions, Failed, Function, Moment, NilRead, Op, Operation, Outcome, Process, Value};
@@ -6,7 +6,7 @@ use duress_core::seed::Seed;
 use duress_formats::{Format, Imported};
 use duress_invariants::named;
 
-/// Decisions by what they are about.
+/// Deterministic random choices, addressed by key.
 pub(crate) struct Draws(Seed);
 
 impl Draws {
@@ -22,7 +22,7 @@ pub(crate) fn draws(what: u64, n: u64) -> Draws {
     Draws(Seed(what).derive("judgements").derive(&n.to_string()))
 }
 
-/// What an operation is to be.
+/// The specification of a generated operation.
 pub(crate) struct Asked {
     pub(crate) function: Function,
     pub(crate) key: Option<i64>,
@@ -43,8 +43,8 @@ impl Asked {
     }
 }
 
-/// Runs operations on processes side by side. A process is gone after an operation of unknown
-/// outcome. What an operation is may depend on its number and on its process.
+/// Generates a concurrent history. `make_op` receives the operation's number and process. A process is replaced after
+/// an indeterminate operation.
 pub(crate) fn history(
     draws: &Draws,
     operations: u64,
@@ -122,7 +122,7 @@ pub(crate) fn judge(model: &str, history: &Imported) -> Report {
 
 pub(crate) fn judge_with(model: &str, history: &Imported, permits: Option<u64>) -> Report {
     let report = named(model)
-        .expect("it is a model")
+        .expect("the model exists")
         .judge(&Run::imported(history), &Settings { permits, ..Settings::default() });
     assert!(report.core.iter().all(|at| *at < history.operations.len()));
     report

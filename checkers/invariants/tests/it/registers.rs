@@ -16,13 +16,12 @@ struct Did {
     write: Option<i64>,
 }
 
-/// A few processes that read and write; values are written once, reads give anything that some
-/// operation writes, or nothing.
+/// Generates unique writes, and reads that return any written value or nil.
 fn registers(draws: &Draws, operations: u64, keys: u64, cas: bool) -> Imported {
     let processes = 2 + draws.below(&[1], 2);
     let kind = |n| if cas && draws.below(&[2, n], 6) == 0 { 2 } else { draws.below(&[3, n], 2) };
     let key = |n| draws.below(&[4, n], keys) as i64;
-    // Of the same key, and mostly not far away, so that some histories are consistent.
+    // Reads mostly return a nearby write of the same key, so that some histories are consistent.
     let value = |n: u64| {
         let writes: Vec<i64> =
             (0..operations).filter(|m| kind(*m) != 0 && key(*m) == key(n) && *m != n).map(|m| m as i64 + 1).collect();
@@ -52,7 +51,7 @@ fn registers(draws: &Draws, operations: u64, keys: u64, cas: bool) -> Imported {
     })
 }
 
-/// What surely happened, and each choice of what else did.
+/// The operations known to have taken effect.
 fn did(history: &Imported) -> Vec<Did> {
     let one = |(at, o): (usize, &duress_formats::Operation)| {
         let (read, write) = match o.op.f {
@@ -68,7 +67,7 @@ fn did(history: &Imported) -> Vec<Did> {
     };
     let all: Vec<Did> =
         history.operations.iter().enumerate().filter(|(_, o)| o.outcome != Outcome::Fail).filter_map(one).collect();
-    // An uncertain operation counts if what it wrote was read by something that counts.
+    // Include an indeterminate write if an included operation read it.
     let mut counts: Vec<bool> = all.iter().map(|d| history.operations[d.operation].outcome == Outcome::Ok).collect();
     for _ in 0..all.len() {
         for at in 0..all.len() {
@@ -87,7 +86,7 @@ fn thin_air(all: &[Did]) -> bool {
     (0..all.len()).any(|at| all[at].read.is_some_and(|value| value != 0) && source(all, at).is_none())
 }
 
-/// Whether an order of all exists that agrees with each process and each read: every one tried.
+/// Brute-force search for a sequentially consistent order.
 fn sequential(all: &[Did], placed: &mut Vec<usize>) -> bool {
     if placed.len() == all.len() {
         return true;
@@ -150,7 +149,7 @@ fn sequential_is_an_order_of_all() {
     apart.both();
 }
 
-/// What comes before what: a matrix, closed.
+/// The transitive closure as an adjacency matrix.
 fn closed(n: usize, edges: impl Iterator<Item = (usize, usize)>) -> Vec<Vec<bool>> {
     let mut before = vec![vec![false; n]; n];
     for (a, b) in edges {
@@ -207,7 +206,7 @@ fn causal_is_the_absence_of_four_patterns() {
     apart.both();
 }
 
-/// What sequential consistency allows, causal consistency and all session guarantees allow.
+/// Sequential consistency implies causal consistency and all session guarantees.
 #[test]
 fn what_is_stronger_allows_less() {
     let mut strict = 0;
@@ -224,9 +223,8 @@ fn what_is_stronger_allows_less() {
     assert!(strict > 100, "{strict}");
 }
 
-/// The statements of guarantees about versions of a register, one per pair of operations of a
-/// session: (the guarantee, earlier, later). Versions are places in `all`; what was there at first
-/// is one more.
+/// Version-order constraints for each pair of operations in a session: (guarantee, earlier, later). Versions index
+/// `all`; the initial version is `all.len()`.
 fn statements(all: &[Did]) -> Vec<(&'static str, usize, usize)> {
     let shown = |at: usize| source(all, at).unwrap_or(all.len());
     let mut statements = Vec::new();
@@ -250,7 +248,7 @@ fn statements(all: &[Did]) -> Vec<(&'static str, usize, usize)> {
             }
         }
     }
-    // What was there at first is first anyway.
+    // The initial version is always first.
     statements.retain(|(_, a, b)| a != b && *a != all.len());
     statements
 }
@@ -359,7 +357,7 @@ fn staleness_is_what_surely_came_between() {
     assert!(exact > 200 && stale > 100 && early > 50, "{exact} exact, {stale} stale, {early} early");
 }
 
-/// A search has to go back where one order of two registers' writes leads nowhere.
+/// Exercises backtracking over the write orders of several registers.
 #[test]
 fn a_long_sequential_history_is_judged() {
     let draws = draws(6, 0);

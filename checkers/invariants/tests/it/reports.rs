@@ -1,11 +1,11 @@
-//! What reports say, with the lines of the input, of one planted anomaly each.
+//! Report text and input line numbers for histories with one planted anomaly.
 
 use duress_checker_api::{Report, Run, Settings, Verdict};
 use duress_core::history::NilRead;
 use duress_formats::{Options, read};
 use duress_invariants::named;
 
-/// Judges a history of lines such as `0 invoke write [x 1]`.
+/// Checks a history of lines such as `0 invoke write [x 1]`.
 fn judge(model: &str, lines: &str) -> Report {
     let entry = |line: &str| {
         let mut words = line.trim().splitn(4, ' ');
@@ -15,9 +15,9 @@ fn judge(model: &str, lines: &str) -> Report {
     };
     let text: String = lines.trim().lines().map(entry).collect();
     let options = Options { nil_read: Some(NilRead::Unset), ..Options::default() };
-    let history = read(text.as_bytes(), &options).expect("it is a history");
+    let history = read(text.as_bytes(), &options).expect("the history parses");
     named(model)
-        .expect("it is a model")
+        .expect("the model exists")
         .judge(&Run::imported(&history), &Settings { permits: Some(1), ..Settings::default() })
 }
 
@@ -31,7 +31,7 @@ fn invalid(model: &str, lines: &str, core: &[usize], says: &[&str]) {
     }
 }
 
-/// Operations one after the other.
+/// Expands operations into a sequential history.
 fn in_turn(operations: &str) -> String {
     let both = |line: &str| {
         let mut words = line.trim().splitn(3, ' ');
@@ -107,7 +107,7 @@ fn broken_guarantees_are_told_with_their_lines() {
         &[0, 1, 2, 3, 4],
         &["Process 1 had its write seen before what it had read"],
     );
-    // Two that each missed what the other wrote: causal, but no one order.
+    // Each process misses the other's write: causal but not sequential.
     let apart = in_turn("0 write [x 1]\n0 read [y nil]\n1 write [y 1]\n1 read [x nil]")
         .replace("invoke read nil\n0", "invoke read [y nil]\n0")
         .replace("invoke read nil\n1", "invoke read [x nil]\n1");
@@ -129,7 +129,7 @@ fn what_has_no_meaning_is_unknown_with_its_line() {
     }
 }
 
-/// Of an exception its class is kept, and told where there is no other error.
+/// An exception's class is reported if the operation has no other error.
 #[test]
 fn exceptions_are_counted_by_class() {
     let thrown = "{:via [{:type java.net.SocketException, :message \"reset\"}], :trace [[a b]]}";
@@ -137,8 +137,8 @@ fn exceptions_are_counted_by_class() {
         "{{:process 0, :type :invoke, :f :read}}\n{{:process 0, :type :info, :f :read, :exception {thrown}}}\n\
          {{:process 1, :type :invoke, :f :read}}\n{{:process 1, :type :info, :f :read, :error :late, :exception {thrown}}}"
     );
-    let history = read(text.as_bytes(), &Options::default()).expect("it is a history");
-    let report = named("exceptions").expect("it is a model").judge(&Run::imported(&history), &Settings::default());
+    let history = read(text.as_bytes(), &Options::default()).expect("the history parses");
+    let report = named("exceptions").expect("the model exists").judge(&Run::imported(&history), &Settings::default());
     let kinds: Vec<&str> = report.tables[0].rows.iter().map(|row| row[1].as_str()).collect();
     assert_eq!(kinds, [":late", "java.net.SocketException"]);
 }

@@ -1,10 +1,8 @@
-//! One pass over the steps: who read and wrote which versions, in which order they stand, and all that is
-//! wrong without any cycle.
+//! Derives reads, writes, version orders and non-cycle anomalies from the micro-operations.
 //!
-//! Lists tell the order of their appends by themselves (Kingsbury and Alvaro, *Elle*, VLDB 2020, §4.2):
-//! the longest list that was read of a key is its order of versions, of which every other read must be a
-//! beginning. What nobody read came after that. Registers tell nothing: of theirs all versions are such a
-//! rest.
+//! List reads reveal the version order (Kingsbury and Alvaro, *Elle*, VLDB 2020, §4.2): it is the longest list read of
+//! a key, and every other read must be a prefix. Unread appends form an unordered tail after it. Register reads reveal
+//! no order, so all register versions are in the tail.
 
 mod overwrites;
 
@@ -16,7 +14,7 @@ use crate::history::{End, History, Kind, NONE, Step, What};
 use crate::keys;
 use crate::prefetch::{BLOCK, prefetch};
 
-/// The longest list that was read of a key, as a range of the elements, and who read it.
+/// The longest list read of a key, as a range of elements, and its reader.
 #[derive(Clone, Copy)]
 struct Longest {
     from: u32,
@@ -24,20 +22,20 @@ struct Longest {
     reader: u32,
 }
 
-/// What the transaction at hand did to a key so far.
+/// The current transaction's accesses to one key.
 #[derive(Clone, Copy)]
 struct State {
     transaction: u32,
-    /// The last version that it wrote.
+    /// The transaction's last written version.
     own: u32,
-    /// Where that stands among the writes.
+    /// The index of that write in `Facts::writes`.
     place: u32,
-    /// The last version that it read before it wrote; [`UNREAD`] if it did not.
+    /// The last version read before the first write, or [`UNREAD`].
     read: u32,
 }
 
 impl<'h> Facts<'h> {
-    /// Sees a history so. O(micro-operations + elements).
+    /// Analyzes a history. O(micro-operations + elements).
     pub(crate) fn new(history: &'h History) -> Facts<'h> {
         let mut facts = Facts {
             history,
@@ -101,16 +99,16 @@ fn longest(history: &History) -> Vec<Longest> {
 struct Pass<'f, 'h> {
     facts: &'f mut Facts<'h>,
     longest: Vec<Longest>,
-    /// Each version's place in the order of its key; [`NONE`] if it has none.
+    /// Each version's position in its key's order, or [`NONE`].
     places: Vec<u32>,
-    /// Who read a key and then wrote it: the last version written, and what had been read.
+    /// Read-modify-writes, as (version written, version read).
     updates: Vec<(u32, u32)>,
     /// Transactions that may have written a key after reading another transaction's version of it, ascending.
     overwriters: Vec<u32>,
 }
 
 impl Pass<'_, '_> {
-    /// Whether a version may be read; if not, that is told.
+    /// Returns whether a version may legally be read, and records an anomaly if not.
     fn seen(&mut self, reader: u32, version: u32) -> bool {
         let history = self.facts.history;
         let writer = history.writer[version as usize];
@@ -134,7 +132,7 @@ impl Pass<'_, '_> {
         let history = self.facts.history;
         for key in 0..history.keys {
             let Longest { from, length, reader } = self.longest[key as usize];
-            // The last version that counts, and who wrote one since then that doesn't.
+            // The last committed version, and the writer of any aborted version since.
             let (mut last, mut aborted) = (NONE, NONE);
             for (place, version) in history.list(from, length).iter().copied().enumerate() {
                 if std::mem::replace(&mut self.places[version as usize], place as u32) != NONE {
@@ -160,7 +158,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Finds which versions of registers may not be read, and who committed though nobody told him.
+    /// Finds illegal register reads, and marks indeterminate transactions as committed if their writes were read.
     fn observed(&mut self) {
         let history = self.facts.history;
         let is_committed = |version: u32| self.facts.committed_writer(version).is_some();
@@ -179,7 +177,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// What a list shows that doesn't fit the order of its key.
+    /// Reports a list that is not a prefix of its key's order.
     fn misfit(&mut self, reader: u32, key: u32, list: &[u32]) {
         let first = self.longest[key as usize].reader;
         let evidence = || Evidence::Pair { first, second: reader, key };
@@ -227,7 +225,7 @@ impl Pass<'_, '_> {
                     }
                     What::Write(version) => {
                         let (earlier, later) = (self.places[state.own as usize], self.places[version as usize]);
-                        // Who has no place comes after all that have one.
+                        // Unread versions follow all versions with a position.
                         if committed && later != NONE && earlier > later {
                             let first = self.longest[key as usize].reader;
                             let evidence = || Evidence::Pair { first, second: transaction, key };
@@ -299,10 +297,10 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Committed writes without a place come after all that have one.
+    /// Orders unread committed writes after all versions with a position.
     fn ends(&mut self) {
         let history = self.facts.history;
-        // Of two that updated the same version one is lost, whatever their order.
+        // If two transactions update the same version, one update is lost in either order.
         let mut updates = std::mem::take(&mut self.updates);
         updates.sort_unstable_by_key(|(version, read)| (*read, history.key_of[*version as usize], *version));
         for pair in updates.windows(2) {
@@ -354,8 +352,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Puts versions of a key into the order in which the database says that they were committed; `false` if it
-    /// doesn't say so of all of them.
+    /// Sorts a key's versions by commit timestamp. Returns `false` unless the timestamps order all of them.
     fn by_commits(&self, versions: &mut [u32]) -> bool {
         let history = self.facts.history;
         if history.commits.is_empty() {
@@ -365,14 +362,14 @@ impl Pass<'_, '_> {
         versions.windows(2).all(|pair| history.committed_before(self.facts.writer(pair[0]), self.facts.writer(pair[1])))
     }
 
-    /// Finds updates between whose read and write somebody else wrote, where that is known only now.
+    /// Finds lost updates that only the commit timestamps reveal.
     fn overtaken(&mut self, updates: &[(u32, u32)]) {
         let mut sorted = updates.to_vec();
         sorted.sort_unstable();
         for (version, read) in updates.iter().copied() {
             let key = self.facts.history.key_of[version as usize];
             let next = self.facts.after(Touch { key, version: read });
-            // Two updates of one version were told before.
+            // Two updates of one version were already reported.
             let told = sorted.binary_search(&(next, read)).is_ok();
             if next != NONE && !told && self.facts.writer(next) != self.facts.writer(version) {
                 let (first, second) = (self.facts.writer(next), self.facts.writer(version));
@@ -381,7 +378,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// The last version of a key that has a place and counts.
+    /// The last committed version in a key's longest list.
     fn last(&self, key: u32) -> u32 {
         let Longest { from, length, .. } = self.longest[key as usize];
         let counts = |version: &u32| {

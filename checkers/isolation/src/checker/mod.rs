@@ -1,7 +1,7 @@
-//! Transactions on lists and registers: which isolation they show.
+//! Isolation checkers for transactions on lists, registers and sets.
 //!
-//! Everything is found and decided by [`crate::decide()`]; here it becomes a report. The levels that a
-//! history must keep are [`Settings::isolation`]; without any it is the strongest that it can show.
+//! Converts the result of [`crate::decide()`] to a report. [`Settings::isolation`] gives the required levels; the
+//! default is the strongest.
 
 mod anomalies;
 mod report;
@@ -33,24 +33,24 @@ pub fn all() -> &'static [&'static dyn Judge] {
     ALL
 }
 
-/// Judges transactions of one kind.
+/// Checks list or register transactions.
 pub struct Transactions {
-    /// What they do.
+    /// The data type that the transactions access.
     pub kind: Kind,
-    /// What they must keep, unless the settings say otherwise; `None`: the strongest there is.
+    /// The required level, unless the settings override it. `None` means the strongest.
     pub level: Option<Level>,
 }
 
 static OPTIONS: &[Opt] = &[ISOLATION];
 
 impl Transactions {
-    /// The judge of a kind, with the level that [`ISOLATION`] says.
+    /// Creates a checker with the level from the [`ISOLATION`] option.
     pub fn chosen(kind: Kind, options: &Opts) -> Transactions {
         Transactions { kind, level: Level::named(options.choice(ISOLATION.name)) }
     }
 }
 
-/// Judges transactions that add to sets and read them, each element as a register of its own.
+/// Checks set transactions by treating each element as a register.
 pub struct Sets;
 
 impl Judge for Sets {
@@ -238,11 +238,11 @@ fn check(
     report
 }
 
-/// The operation that a transaction is.
+/// Maps a transaction index to its operation.
 type Told<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
 
-/// Judges a long history that was read as numbers by the model of a name, if it is one of these, and gives the
-/// operations of the report's core.
+/// Checks a history from the fast-path reader, if `name` is the matching transaction checker. Also returns the
+/// operations of the counterexample.
 pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
     let Numbers::Transactions(history) = &plain.history else { return None };
     let appends = plain.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));

@@ -34,9 +34,9 @@ impl Effort {
 /// Whether a history meets a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It does.
+    /// The history meets the request.
     Valid,
-    /// It does not.
+    /// The history violates the request.
     Invalid,
     /// The check ended without an answer.
     Unknown(Undecided),

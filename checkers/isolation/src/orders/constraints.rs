@@ -1,4 +1,4 @@
-//! What is known of an order, and which pairs of writes are still open.
+//! Ordering constraints: known edges and undecided pairs of writes.
 
 use duress_checker_api::isolation::Order;
 
@@ -16,16 +16,15 @@ pub(crate) struct Pair {
     pub(crate) versions: (u32, u32),
 }
 
-/// An order to be found.
+/// The constraints that an order must satisfy.
 pub(crate) struct Puzzle<'f, 'h> {
     pub(crate) facts: &'f Facts<'h>,
     pub(crate) rule: Rule,
-    /// How many nodes there are: transactions (for snapshots their beginnings and commits), what stands for
-    /// several of them, moments.
+    /// The node count: transactions (a begin and a commit node each for snapshots), proxies and real-time points.
     pub(crate) nodes: usize,
-    /// What must come before what.
+    /// Known precedence edges.
     pub(crate) edges: Vec<(u32, u32)>,
-    /// Who read each version: a range of `readers`.
+    /// The start of each version's range in `readers`.
     first_reader: Vec<u32>,
     readers: Vec<u32>,
 }
@@ -54,7 +53,7 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         puzzle
     }
 
-    /// Where a transaction begins.
+    /// A transaction's begin node.
     #[inline]
     pub(crate) fn begin(&self, transaction: u32) -> u32 {
         match self.rule {
@@ -63,7 +62,7 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         }
     }
 
-    /// Where it is committed.
+    /// A transaction's commit node.
     #[inline]
     pub(crate) fn commit(&self, transaction: u32) -> u32 {
         match self.rule {
@@ -72,7 +71,7 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         }
     }
 
-    /// The transaction of a node, if it is one's.
+    /// The transaction that a node belongs to, if any.
     #[inline]
     pub(crate) fn transaction(&self, node: u32) -> Option<u32> {
         let transaction = if self.rule == Rule::Snapshot { node / 2 } else { node };
@@ -95,7 +94,7 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         }
     }
 
-    /// Real time as a chain of moments: who ends leads into it, who begins comes out of it.
+    /// Encodes real time as a chain of nodes, with edges from completions and to invocations.
     fn moments(&mut self) {
         let history = self.facts.history;
         let mut entries: Vec<(u32, bool, u32)> = Vec::with_capacity(history.len() * 2);
@@ -127,15 +126,15 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         }
     }
 
-    /// Who read a version.
+    /// The readers of a version.
     #[inline]
     pub(crate) fn readers(&self, version: u32) -> &[u32] {
         let version = version as usize;
         &self.readers[self.first_reader[version] as usize..self.first_reader[version + 1] as usize]
     }
 
-    /// Tells what follows if a write comes before another one of its key: an edge each, and whether that
-    /// belongs to the order or only may not be contradicted by it.
+    /// Emits the edges implied by ordering one write before another. The flag is true if the edge joins the order, and
+    /// false if the order must merely not contradict it.
     #[inline]
     pub(crate) fn follows(&self, earlier: u32, version: u32, later: u32, mut tell: impl FnMut(u32, u32, bool)) {
         tell(self.commit(earlier), self.begin(later), true);
@@ -163,19 +162,19 @@ impl<'f, 'h> Puzzle<'f, 'h> {
         self.begin(self.facts.history.len() as u32)..self.begin(self.facts.nodes() as u32)
     }
 
-    /// How many of these there are.
+    /// The number of unordered pairs of writes.
     pub(crate) fn open(&self) -> u64 {
         let pairs = |tail: &facts::Tail| tail.versions.len() as u64 * (tail.versions.len() as u64 - 1) / 2;
         self.facts.tails.iter().map(pairs).sum()
     }
 
-    /// What must come before what, as a graph.
+    /// The known edges as a graph.
     pub(crate) fn graph(&self) -> Graph {
         Graph::new(self.nodes, &Plain(&self.edges))
     }
 }
 
-/// Edges that all have the same reason.
+/// Edges that all have the same kind.
 struct Plain<'a>(&'a [(u32, u32)]);
 
 impl Edges for Plain<'_> {
@@ -184,7 +183,7 @@ impl Edges for Plain<'_> {
     }
 }
 
-/// Who read each version, each once.
+/// The distinct readers of each version, in compressed rows.
 fn readers(facts: &Facts<'_>) -> (Vec<u32>, Vec<u32>) {
     let mut all: Vec<(u32, u32)> = Vec::with_capacity(facts.reads.all().len());
     for reader in 0..facts.history.len() as u32 {

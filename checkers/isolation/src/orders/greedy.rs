@@ -1,5 +1,4 @@
-//! Runs transactions one by one, the earliest first of those that can run without spoiling what others have
-//! yet to read.
+//! Greedy scheduling: repeatedly runs the earliest transaction that overwrites no version with pending readers.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,32 +14,32 @@ use crate::weak::deadline::Deadline;
 /// An order of all nodes.
 pub(super) struct Rehearsed {
     pub(super) order: Vec<u32>,
-    /// Nobody had to be pushed: the order explains every read.
+    /// No blocked node had to be forced, so the order explains every read.
     pub(super) proven: bool,
 }
 
-/// A key while transactions run.
+/// The scheduling state of a key.
 #[derive(Clone, Copy)]
 struct Key {
-    /// How many have yet to read its version.
+    /// The number of pending readers of the current version.
     pending: u32,
-    /// Who has begun and will write it.
+    /// The running transaction that will write the key.
     held: u32,
-    /// Who read it among those at hand: a transaction.
+    /// The latest candidate transaction that reads the key.
     reader: u32,
-    /// Whose read of it was counted last: a transaction may read it twice.
+    /// The last reader counted, since a transaction may read a key twice.
     counted: u32,
 }
 
 struct Stage<'p, 'f, 'h> {
     puzzle: &'p Puzzle<'f, 'h>,
     keys: Vec<Key>,
-    /// What waits for each key.
+    /// The nodes blocked on each key.
     waiting: Vec<Vec<u32>>,
     ready: BinaryHeap<Reverse<(u64, u32)>>,
 }
 
-/// Rehearses. Fails if the known edges have a cycle, or at the deadline.
+/// Builds a greedy order. Fails if the known edges have a cycle, or at the deadline.
 pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>, until: Option<Instant>) -> Result<Rehearsed, Answer> {
     let mut deadline = Deadline::new(until);
     let facts = puzzle.facts;
@@ -88,7 +87,7 @@ pub(super) fn rehearse(puzzle: &Puzzle<'_, '_>, until: Option<Instant>) -> Resul
                 node
             }
             None => {
-                // Everybody waits for somebody: the earliest one is pushed.
+                // All nodes are blocked, so force the earliest.
                 proven = false;
                 let mut earliest = std::iter::from_fn(|| blocked.pop()).map(|Reverse((_, node))| node);
                 earliest.find(|node| !done[*node as usize]).ok_or(Answer::Fails(Vec::new()))?
@@ -112,8 +111,8 @@ fn release(graph: &Graph, node: u32, before: &mut [u32], mut ready: impl FnMut(u
     }
 }
 
-/// When each node should come: transactions by their ends, or, where the history doesn't tell those, by how
-/// far they are in their session. All else at once.
+/// Scheduling priorities: real time if available, otherwise relative position in the session. Nodes other than
+/// transactions run immediately.
 fn hints(puzzle: &Puzzle<'_, '_>) -> Vec<u64> {
     let history = puzzle.facts.history;
     let mut hints = vec![0; puzzle.nodes];
@@ -136,7 +135,7 @@ fn hints(puzzle: &Puzzle<'_, '_>) -> Vec<u64> {
 }
 
 impl Stage<'_, '_, '_> {
-    /// Whether a node is where a transaction begins, and where it is committed.
+    /// For a committed transaction's node: (transaction, is begin, is commit).
     fn parts(&self, node: u32) -> Option<(u32, bool, bool)> {
         let transaction = self.puzzle.transaction(node)?;
         let committed = self.puzzle.facts.committed[transaction as usize];

@@ -1,18 +1,16 @@
-//! Whether registers' writes can be put in an order that explains what was read.
+//! Searches for a version order of registers that explains all reads.
 //!
-//! Registers don't tell the order of their writes, and whether there is one that makes a history
-//! serializable, or explains it by snapshots, is NP-complete (Papadimitriou, *The serializability of
-//! concurrent database updates*, JACM 1979; Biswas and Enea, OOPSLA 2019, §4). Three things are tried, the
-//! cheap ones first:
+//! Without a known version order, deciding serializability or snapshot isolation is NP-complete (Papadimitriou, *The
+//! serializability of concurrent database updates*, JACM 1979; Biswas and Enea, OOPSLA 2019, §4). Three stages run,
+//! cheapest first:
 //!
-//! 1. [`greedy`]: run the transactions one by one, whoever can go on first; what doesn't get stuck is a
-//!    proof.
-//! 2. [`saturate`]: of two writes of a key one must be first; if a known order rules out the one way, it is
-//!    the other. (Rules as in Tan et al., *Cobra*, OSDI 2020, §3.3, and Huang et al., *PolySI*, VLDB 2023.)
-//! 3. [`search`]: a SAT solver decides about the pairs that are left, and hears of each cycle as it closes.
+//! 1. [`greedy`] runs transactions one by one. A schedule that never deadlocks is a proof.
+//! 2. [`saturate`] orders each pair of writes whose opposite order would close a cycle (Tan et al., *Cobra*, OSDI 2020,
+//!    §3.3; Huang et al., *PolySI*, VLDB 2023).
+//! 3. [`search`] decides the remaining pairs with a SAT solver and incremental cycle detection.
 //!
-//! Snapshots become an order, too: of the beginnings and commits of transactions. Who read a version began
-//! before the next one was committed; of two that write a key one began after the other's commit.
+//! Snapshot isolation is encoded as an order of begin and commit events. A version's reader begins before the next
+//! version commits, and two writers of a key do not overlap.
 
 mod constraints;
 mod greedy;
@@ -25,25 +23,24 @@ use self::constraints::Puzzle;
 use crate::facts::Facts;
 use crate::limits::Bounds;
 
-/// What an order of transactions has to do.
+/// The condition that an order must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// One runs after the other.
+    /// Transactions run serially.
     Serial,
-    /// Each reads from one snapshot, and nobody writes its keys between that and its commit.
+    /// Each transaction reads from one snapshot and has no concurrent conflicting writer.
     Snapshot,
-    /// Nobody misses anything of those whom he depends on. Who missed whom is no part of the order then, and
-    /// only looked at in the end.
+    /// Each transaction sees all writes of its dependencies. Anti-dependencies are not part of the order and are
+    /// checked at the end.
     Dependent,
 }
 
-/// What came out.
+/// The result of the search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// There is an order: the transactions, each where it runs; for snapshots twice, where it begins and
-    /// where it is committed.
+    /// A valid order of the transactions. For snapshots each appears twice: at its begin and at its commit.
     Holds(Vec<u32>),
-    /// There is none, not even of these transactions alone.
+    /// No order exists, even for this subset of the transactions.
     Fails(Vec<u32>),
     /// The deadline passed.
     OutOfTime,
@@ -51,8 +48,8 @@ pub(crate) enum Answer {
     OutOfMemory,
 }
 
-/// Decides whether there is an order. O(n log n) where nothing gets stuck; beyond that it takes memory
-/// quadratic in the transactions, if the budget has that much.
+/// Decides whether an order exists. O(n log n) if the greedy stage succeeds; later stages use quadratic memory, within
+/// the budget.
 pub(crate) fn decide(facts: &Facts<'_>, rule: Rule, order: Order, bounds: Bounds) -> Answer {
     let (Ok(answer) | Err(answer)) = stages(Puzzle::new(facts, rule, order), bounds);
     answer

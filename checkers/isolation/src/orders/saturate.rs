@@ -1,5 +1,5 @@
-//! Decides pairs of writes of which one order is ruled out by what is known, again and again until nothing
-//! new follows. Who reaches whom is kept as a matrix of bits, made anew in every round.
+//! Orders pairs of writes whose opposite order would close a cycle, until a fixed point. Each round rebuilds a
+//! reachability bit matrix.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -75,8 +75,8 @@ fn ruled_out(puzzle: &Puzzle<'_, '_>, matrix: &Matrix, one: u32, version: u32, o
     closing
 }
 
-/// Adds all edges that follow to the puzzle, and returns the pairs that stay undecided. `None` if the matrix would
-/// exceed the memory budget, so that no pair was examined.
+/// Adds all implied edges and returns the undecided pairs. `None` if the matrix would exceed the memory budget, so that
+/// no pair was examined.
 pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, bounds: Bounds) -> Result<Option<Vec<Pair>>, Answer> {
     let (rows, words) = Matrix::shape(puzzle);
     let Some(spare) = bounds.memory.checked_sub(rows.saturating_mul(words * 8)) else { return Ok(None) };
@@ -118,7 +118,7 @@ pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, bounds: Bounds) -> Result<Op
             };
             let from = before + edges.len();
             puzzle.follows(earlier, version, later, |from, to, lasting| {
-                // What is known already says nothing new.
+                // Skip edges that are already implied.
                 if lasting && !matrix.reaches(from, to) {
                     edges.push((from, to));
                 }
@@ -135,7 +135,7 @@ pub(super) fn saturate(puzzle: &mut Puzzle<'_, '_>, bounds: Bounds) -> Result<Op
     }
 }
 
-/// An edge in the puzzle's list and in its graph.
+/// Memory per edge, in the constraint list and the graph together.
 const BYTES_PER_EDGE: usize = 12;
 
 /// Why edges were added: the other order would have closed a cycle with this edge, through edges that were
@@ -173,7 +173,7 @@ fn explain(
             let closes = |edge: &&(u32, u32)| edge.0 != edge.1 && components.of(edge.0) == components.of(edge.1);
             let closing = puzzle.edges[last..].iter().find(closes).copied();
             open.extend(closing.map(|edge| (edge, puzzle.edges.len())));
-            // It was itself decided by something.
+            // The closing edge was itself derived, so explain it too.
             let number = closing.and_then(|edge| puzzle.edges.iter().rposition(|other| *other == edge));
             open.extend(
                 number.and_then(|number| reason(reasons, number)).map(|at| (reasons[at].closing, reasons[at].before)),
@@ -201,12 +201,12 @@ fn explain(
     core
 }
 
-/// Which reason an edge has.
+/// The index of the derivation that added an edge.
 fn reason(reasons: &[Reason], edge: usize) -> Option<usize> {
     reasons.partition_point(|reason| reason.from <= edge).checked_sub(1)
 }
 
-/// The nodes of a shortest way along the first edges, each with the edge that leads on.
+/// A shortest path over the first `before` edges, as (node, outgoing edge).
 fn way(rows: &[Vec<(u32, u32)>], from: u32, to: u32, before: usize) -> Vec<(u32, u32)> {
     let mut came = vec![(NONE, NONE); rows.len()];
     let mut next = VecDeque::from([from]);

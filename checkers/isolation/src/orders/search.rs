@@ -1,8 +1,8 @@
-//! The pairs that nothing decides, by a SAT solver with a theory of its own: whatever it decides becomes
-//! edges of a graph that must stay without cycles. Nodes are kept in an order that every edge agrees with
-//! and that is mended where one doesn't (Pearce and Kelly, *A dynamic topological sort algorithm for
-//! directed acyclic graphs*, JEA 2006). An edge that can't be mended closes a cycle, which the solver hears
-//! of as a clause.
+//! Decides the remaining pairs of writes with a SAT solver and an acyclicity theory.
+//!
+//! Each assignment adds edges to a graph whose topological order is maintained incrementally (Pearce and Kelly, *A
+//! dynamic topological sort algorithm for directed acyclic graphs*, JEA 2006). An edge that closes a cycle yields a
+//! conflict clause.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -18,21 +18,21 @@ use crate::weak::deadline::Deadline;
 /// An estimate of the memory for one pair: its variable in the solver, and its edges.
 pub(super) const BYTES_PER_PAIR: u64 = 128;
 
-/// No literal: the edge is there whatever is decided.
+/// The literal of an unconditional edge.
 const ALWAYS: u32 = u32::MAX;
 
-/// Why there is nothing more to search.
+/// Whether the search has stopped, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ended {
-    /// There is.
+    /// The search continues.
     No,
-    /// What was decided for good contradicts itself.
+    /// A conflict arose at decision level zero.
     Refuted,
-    /// There was no time.
+    /// The deadline passed.
     Late,
 }
 
-/// Stops the solver. The theory says so, too.
+/// Stops the solver at the deadline or when the theory has finished.
 struct Clock {
     until: Option<Instant>,
     ended: Rc<Cell<Ended>>,
@@ -47,25 +47,25 @@ impl Callbacks for Clock {
     }
 }
 
-/// A graph without cycles that grows and shrinks with what the solver decides.
+/// An acyclic graph that follows the solver's assignments.
 struct Acyclic<'p, 'f, 'h> {
     puzzle: &'p Puzzle<'f, 'h>,
     pairs: &'p [Pair],
-    /// The solver's variable for each pair: true if the one comes first.
+    /// The variable of each pair: true if `one` precedes `other`.
     variables: Vec<Var>,
-    /// Each node's place in the order.
+    /// Each node's position in the topological order.
     place: Vec<u32>,
     /// Edges from and to each node, with the literal that they came with.
     from: Vec<Vec<(u32, u32)>>,
     to: Vec<Vec<(u32, u32)>>,
-    /// The edges that were added, to be taken back, and how many literals were seen.
+    /// The undo log of added edges. `levels` saves its length and `seen` at each decision level.
     added: Vec<(u32, u32)>,
     levels: Vec<(usize, usize)>,
     seen: usize,
-    /// By whom each node was reached in the last search.
+    /// Per node: (parent, edge literal, number of the traversal that reached it).
     came: Vec<(u32, u32, u32)>,
     search: u32,
-    /// As how many-th each pair was decided.
+    /// The trail position at which each pair was assigned.
     decided: Vec<usize>,
     deadline: Deadline,
     ended: Rc<Cell<Ended>>,
@@ -84,13 +84,13 @@ impl Acyclic<'_, '_, '_> {
         self.ended.get() != Ended::No
     }
 
-    /// Adds an edge; the literals of a cycle if it closes one.
+    /// Adds an edge, or returns the literals of the cycle that it closes.
     fn add(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
         if from == to {
             return Err(vec![literal]);
         }
         if self.place[from as usize] > self.place[to as usize] {
-            // The nodes between the two places bound the work.
+            // The nodes between the two positions bound the work.
             if self.is_late((self.place[from as usize] - self.place[to as usize]) as usize) {
                 return Ok(());
             }
@@ -102,7 +102,7 @@ impl Acyclic<'_, '_, '_> {
         Ok(())
     }
 
-    /// Moves what comes after `to` behind what comes before `from`.
+    /// Moves the descendants of `to` after the ancestors of `from`.
     fn mend(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
         let (low, high) = (self.place[to as usize], self.place[from as usize]);
         self.search += 1;
@@ -145,7 +145,7 @@ impl Acyclic<'_, '_, '_> {
         Ok(())
     }
 
-    /// The literals on the way from `to` to `from`, and that of the edge that closes the cycle.
+    /// The literals on the path from `to` to `from`, plus that of the closing edge.
     fn cycle(&self, from: u32, to: u32, closing: u32) -> Vec<u32> {
         let mut literals = vec![closing];
         let mut at = from;
@@ -160,7 +160,7 @@ impl Acyclic<'_, '_, '_> {
         literals
     }
 
-    /// Adds what follows from a literal.
+    /// Adds the edges that a literal implies.
     fn decided(&mut self, literal: Lit) -> Result<(), Vec<u32>> {
         let Some(Pair { one, other, versions }) = self.pairs.get(literal.var().idx() as usize).copied() else {
             return Ok(());
@@ -178,7 +178,7 @@ impl Acyclic<'_, '_, '_> {
 }
 
 impl Acyclic<'_, '_, '_> {
-    /// Somebody who missed a write of a transaction that he depends on: what was decided for that.
+    /// Finds a transaction that missed a write of one of its dependencies, and returns the literals responsible.
     fn missed(&mut self) -> Option<Vec<u32>> {
         let facts = self.puzzle.facts;
         let number = |pair: &Pair| (pair.one.min(pair.other), pair.one.max(pair.other));
@@ -189,7 +189,7 @@ impl Acyclic<'_, '_, '_> {
             if facts.reads.of(reader).is_empty() {
                 continue;
             }
-            // All that it depends on, the nearest first.
+            // Collect the reader's transitive dependencies, nearest first.
             self.search += 1;
             self.came[reader as usize] = (reader, ALWAYS, self.search);
             let mut before = vec![reader];
@@ -240,8 +240,7 @@ impl Acyclic<'_, '_, '_> {
         None
     }
 
-    /// Tells the solver what doesn't go together. It can't be told what contradicts itself without anything
-    /// that could be taken back.
+    /// Raises a conflict. The solver cannot accept one at decision level zero, so that ends the search directly.
     fn refuse(&self, literals: Vec<u32>, solver: &mut TheoryArg<'_>) {
         if self.ended.get() != Ended::No {
             return;
@@ -312,7 +311,7 @@ impl Theory for Acyclic<'_, '_, '_> {
     }
 }
 
-/// Searches. `order` is one of the nodes that all known edges agree with, and a good guess.
+/// Runs the solver. `order` is a topological order of the known edges, used as the initial guess.
 pub(super) fn search(puzzle: &Puzzle<'_, '_>, pairs: &[Pair], order: &[u32], until: Option<Instant>) -> Answer {
     let mut place = vec![0; puzzle.nodes];
     order.iter().enumerate().for_each(|(at, node)| place[*node as usize] = at as u32);

@@ -1,5 +1,4 @@
-//! From a long history that was read as numbers to the engine's own: as [`read()`](crate::read()) does it for
-//! operations.
+//! Encodes a packed history from the fast-path reader, as [`read()`](crate::read()) does for operations.
 
 mod versions;
 
@@ -13,11 +12,11 @@ use crate::history::{Builder, End, Kind, NONE, Reused, Transaction, What};
 use crate::prefetch::BLOCK;
 use crate::read::{Names, Read, Secret};
 
-/// Takes a history that was read as numbers, of lists or of registers. O(micro-operations and elements).
-/// A history in which no commit has a completion entry is untimed: only its sessions order it.
+/// Encodes a packed list or register history. O(micro-operations + elements). If no commit has a completion entry, the
+/// history is untimed and ordered only by sessions.
 ///
 /// # Errors
-/// If a key was given a value twice: nobody can tell then who was read.
+/// Fails if a value is written to a key twice, which makes reads ambiguous.
 pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<'_>, Reused> {
     let timed = history.transactions.iter().any(|it| it.outcome == Outcome::Ok && it.completed != OPEN);
     let mut builder = Builder::new(kind, timed);
@@ -52,7 +51,7 @@ pub fn read_numbers(history: &transactions::History, kind: Kind) -> Result<Read<
                 transactions::What::Read(NIL) => What::Read(NONE),
                 transactions::What::Read(value) => What::Read(version(&mut builder, value)),
                 transactions::What::List { from, length } => {
-                    // Lists share their beginnings: what was looked up once is known from there on back.
+                    // Lists share prefixes, so resolve only the elements after the last resolved one.
                     let known =
                         builder.elements()[from as usize..(from + length) as usize].iter().rposition(|e| *e != NONE);
                     for place in from as usize + known.map_or(0, |known| known + 1)..(from + length) as usize {

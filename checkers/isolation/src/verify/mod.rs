@@ -1,5 +1,5 @@
-//! Confirms what the engine says by looking at the transactions again: steps only, no order of versions, no
-//! graph. Simple on purpose; nothing here is shared with what it confirms.
+//! Independently verifies results from the raw steps. Deliberately simple: it shares no version order, graph or code
+//! with the checker.
 
 mod schedules;
 mod views;
@@ -13,7 +13,7 @@ use self::schedules::Stage;
 use crate::anomaly::{Anomaly, Because, Evidence, Link};
 use crate::history::{End, History, Kind, NONE, Step, What};
 
-/// Why something that was said is not shown by the transactions.
+/// The reason that the transactions do not support a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refuted(pub String);
 
@@ -38,8 +38,7 @@ fn writers<'h>(history: &'h History, steps: &'h [Step]) -> impl Iterator<Item = 
     steps.iter().filter_map(|step| returned(history, step)).flatten().map(|version| history.writer[*version as usize])
 }
 
-/// Confirms that transactions show an anomaly. O(n) for what transactions of unknown outcome take part in,
-/// else in the steps of those that are named.
+/// Confirms an anomaly. Linear in the steps of the transactions involved, or O(n) if any is indeterminate.
 pub fn verify(history: &History, anomaly: &Anomaly) -> Shown {
     let confirmed = verify_within(history, anomaly, None)?;
     require(confirmed, || "the counterexample has too many transactions to confirm".into())
@@ -80,8 +79,7 @@ pub fn verify_within(history: &History, anomaly: &Anomaly, until: Option<Instant
     Ok(!passed(until))
 }
 
-/// Confirms that transactions, run one after the other in an order, read what they did. O(micro-operations
-/// + elements).
+/// Confirms that running the transactions serially in `order` reproduces all reads. O(micro-operations + elements).
 pub fn replay(history: &History, order: &[u32]) -> Shown {
     let mut lists: HashMap<u32, Vec<u32>> = HashMap::new();
     let mut done = vec![false; history.len()];
@@ -107,7 +105,7 @@ pub fn replay(history: &History, order: &[u32]) -> Shown {
 
 /// Confirms that an order doesn't contradict real time. O(n).
 pub fn in_time(history: &History, order: &[u32]) -> Shown {
-    // The earliest end of what comes later.
+    // The earliest completion among later transactions.
     let mut earliest = NONE;
     for transaction in order.iter().rev() {
         let circumstances = history.transactions[*transaction as usize];
@@ -123,7 +121,7 @@ struct Checker<'h> {
 }
 
 impl Checker<'_> {
-    /// Whether some order of the writes leaves nobody without anything of those whom he depends on.
+    /// Whether some write order lets every transaction see all writes of its dependencies.
     fn some_order(&self, order: &mut Vec<u32>, from: usize, sessions: Order) -> bool {
         if from == order.len() {
             return !passed(self.until) && self.nothing_missed(order, sessions);
@@ -141,7 +139,7 @@ impl Checker<'_> {
             let steps = self.history.steps(transaction).iter();
             steps.filter(|step| matches!(step.what, What::Write(_))).map(|step| step.key).collect::<Vec<u32>>()
         };
-        // What each read before it wrote the key: key and writer.
+        // A transaction's external reads, as (key, writer).
         let reads = |transaction: u32| {
             let mut written = Vec::new();
             let mut reads: Vec<(u32, u32)> = Vec::new();
@@ -178,7 +176,7 @@ impl Checker<'_> {
                 }
             }
         }
-        // Lists tell who appended in which order.
+        // List reads fix the order of appends.
         let lists = order.iter().flat_map(|reader| self.history.steps(*reader)).all(|step| {
             let What::List { from, length } = step.what else { return true };
             let writer = |version: &u32| self.history.writer[*version as usize];
@@ -207,7 +205,7 @@ impl Checker<'_> {
         self.history.steps(transaction).iter().any(|step| step.what == What::Write(version))
     }
 
-    /// What a transaction's read steps of a key found.
+    /// The results of a transaction's reads of a key.
     fn lists(&self, transaction: u32, key: u32) -> impl Iterator<Item = Vec<u32>> + '_ {
         let steps = self.history.steps(transaction).iter().filter(move |step| step.key == key);
         steps.filter_map(|step| match step.what {
@@ -232,7 +230,7 @@ impl Checker<'_> {
         self.history.transactions[transaction as usize].end == End::Committed
     }
 
-    /// Whether a transaction was committed, as far as anybody saw.
+    /// Whether a transaction is known to have committed.
     fn took_effect(&self, transaction: u32) -> bool {
         let written = self.history.steps(transaction).iter().filter_map(|step| match step.what {
             What::Write(version) => Some(version),
@@ -297,7 +295,7 @@ impl Checker<'_> {
             Because::Read { version } => self.wrote(from, version) && self.shows(to, version),
             Because::Missed { seen, missed } => {
                 let fits = |list: &Vec<u32>| list.last().copied().unwrap_or(NONE) == seen && !list.contains(&missed);
-                // What a register held doesn't tell what came later.
+                // A register read does not reveal which versions are later.
                 let later = self.history.kind == Kind::ListAppend
                     || self
                         .history

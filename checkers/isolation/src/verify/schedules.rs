@@ -8,17 +8,17 @@ use duress_checker_api::isolation::Order;
 use super::passed;
 use crate::history::{End, History, What};
 
-/// Tries every order of some transactions; what they read of others doesn't count.
+/// Tries every schedule of some transactions, ignoring reads from other transactions.
 pub(super) struct Stage<'h> {
     history: &'h History,
     transactions: &'h [u32],
     snapshots: bool,
     order: Order,
-    /// How far each is: not begun, begun, committed.
+    /// Per transaction: 0 not begun, 1 begun, 2 committed.
     done: Vec<u8>,
-    /// Who wrote each key last, one after the other.
+    /// The writers of each key so far, in commit order.
     writers: HashMap<u32, Vec<u32>>,
-    /// How many more steps are tried.
+    /// The remaining step budget.
     pub(super) effort: u32,
     until: Option<Instant>,
 }
@@ -35,7 +35,7 @@ impl<'h> Stage<'h> {
         Stage { history, transactions, snapshots, order, done, writers: HashMap::new(), effort: 20_000_000, until }
     }
 
-    /// Whether those that are left can run.
+    /// Whether the remaining transactions can be scheduled.
     pub(super) fn runs(&mut self, committed: usize) -> bool {
         self.effort = if passed(self.until) { 0 } else { self.effort.saturating_sub(1) };
         if committed == self.transactions.len() || self.effort == 0 {
@@ -68,7 +68,7 @@ impl<'h> Stage<'h> {
         false
     }
 
-    /// Whether a list, without what others appended, is what was appended so far.
+    /// Whether a list, restricted to the chosen transactions, matches the appends so far.
     pub(super) fn shows(&self, key: u32, list: &[u32]) -> bool {
         let writer = |version: &u32| self.history.writer[*version as usize];
         if list.last().is_some_and(|last| !self.transactions.contains(&writer(last))) {
@@ -102,7 +102,7 @@ impl<'h> Stage<'h> {
                 }
                 Order::RealTime => self.history.precedes(earlier, transaction),
             };
-            // Of two that write one key, one begins after the other's commit.
+            // Two writers of a key must not overlap.
             let own = self.writes(at);
             let conflicts = self.done[other] == 1 && self.writes(other).iter().any(|key| own.contains(key));
             self.done[other] != 2 && (before || conflicts)
@@ -120,7 +120,7 @@ impl<'h> Stage<'h> {
                 What::Unseen => return true,
                 What::Read(version) => version,
                 What::List { from, length } => {
-                    // What it has appended itself stands behind what was there before.
+                    // The transaction's own appends are at the end of the list.
                     let own = |version: &&u32| self.history.writer[**version as usize] == transaction;
                     let list = self.history.list(from, length);
                     let own = list.iter().rev().take_while(own).count();

@@ -1,8 +1,8 @@
-//! What causal consistency forces: vector clocks over chains of transactions.
+//! Infers the edges that causal consistency forces, using vector clocks over chains of transactions.
 //!
-//! As in Møldrup and Pavlogiannis, *AWDIT*, PLDI 2025, §5: of each session only the last write of a key
-//! that a reader could have seen matters. Clocks are kept for a few chains at a time, so memory doesn't
-//! grow with the number of sessions. O(micro-operations × chains) at worst.
+//! As in Møldrup and Pavlogiannis, *AWDIT*, PLDI 2025, §5, only each session's last visible write of a key matters.
+//! Chains are processed in batches, so memory does not grow with the number of sessions. O(micro-operations × chains)
+//! at worst.
 
 use super::Outcome;
 use super::deadline::Deadline;
@@ -18,7 +18,7 @@ const TOGETHER: usize = 32;
 /// Up to this many writes of a key are scanned; more are searched chain by chain.
 const MAX_SCANNED: usize = 96;
 
-/// For each of some chains how many of its transactions come causally before, itself included.
+/// Per chain in a batch: the number of its transactions in a node's causal past, including the node.
 type Clock = [u32; TOGETHER];
 
 /// A write of a key.
@@ -26,7 +26,7 @@ type Clock = [u32; TOGETHER];
 struct Write {
     /// Its transaction's chain, as an index into a [`Clock`].
     chain: u32,
-    /// Its transaction's place in the chain, from one.
+    /// The transaction's position in its chain, starting at 1.
     place: u32,
     transaction: u32,
 }
@@ -85,8 +85,7 @@ impl Edges for Past<'_, '_> {
     }
 }
 
-/// Chains of transactions of which each sees the ones before it, and places in them from one. Sessions
-/// are chains, but for what follows a transaction that may take effect later.
+/// Each transaction's chain and 1-based position. A chain is a session, split after every indeterminate transaction.
 fn chains(facts: &Facts<'_>) -> Vec<(u32, u32)> {
     let history = facts.history;
     let mut chain_of = vec![(NONE, 0); history.sessions as usize];
@@ -107,7 +106,7 @@ fn chains(facts: &Facts<'_>) -> Vec<(u32, u32)> {
     places
 }
 
-/// The writes of up to [`TOGETHER`] chains, ordered by key, chain and place.
+/// The writes of up to [`TOGETHER`] chains, ordered by key, chain and position.
 struct Writes {
     /// Where each key's writes begin; one more than there are keys.
     first: Vec<u32>,
@@ -115,7 +114,7 @@ struct Writes {
 }
 
 impl Writes {
-    /// Counting sort by key. `members`: the transactions of the chains, ordered by chain and place.
+    /// Counting sort by key. `members`: the transactions of the chains, ordered by chain and position.
     fn new(facts: &Facts<'_>, members: &[u32], places: &[(u32, u32)]) -> Writes {
         let mut first = vec![0u32; facts.history.keys as usize + 1];
         members.iter().flat_map(|member| facts.writes.of(*member)).for_each(|write| first[write.key as usize] += 1);
@@ -145,7 +144,7 @@ impl Writes {
         if rest.len() <= MAX_SCANNED {
             for (at, write) in rest.iter().enumerate() {
                 let chain = write.chain as usize % TOGETHER;
-                // `known < place <= clock` as one comparison, which is rarely true and so predicts well.
+                // `known < position <= clock` as one comparison, which is rarely true and so predicts well.
                 if clock[chain].wrapping_sub(write.place) < clock[chain].saturating_sub(known[chain])
                     && !rest.get(at + 1).is_some_and(|next| visible(next, write.chain))
                 {

@@ -1,14 +1,13 @@
-//! The levels below snapshots, decided without knowing the order of versions.
+//! Decides the levels below snapshot isolation without a known version order.
 //!
-//! Each of them says when somebody who saw a transaction may not read a version that is older than that
-//! transaction's. That forces an order upon pairs of transactions, and the level holds exactly if all that
-//! is forced goes together (Biswas and Enea, *On the complexity of checking transactional consistency*,
-//! OOPSLA 2019, §3). Which pairs suffice, and that finding them takes O(n^1.5) for the views, O(n ·
-//! sessions) for causality, is from Møldrup and Pavlogiannis, *AWDIT: An optimal weak database isolation
-//! tester*, PLDI 2025, §3 to §5.
+//! Each level defines when a reader that observed a transaction must not read versions older than that transaction's.
+//! This forces edges between transactions, and the level holds exactly if they are acyclic (Biswas and Enea, *On the
+//! complexity of checking transactional consistency*, OOPSLA 2019, §3). The sufficient edges and the bounds, O(n^1.5)
+//! for views and O(n · sessions) for causality, are from Møldrup and Pavlogiannis, *AWDIT: An optimal weak database
+//! isolation tester*, PLDI 2025, §3 to §5.
 //!
-//! A register read observes one writer. A list read observes the writer of every element, including the
-//! elements in front of the reader's own appends.
+//! A register read observes one writer. A list read observes the writer of every element, including the elements in
+//! front of the reader's own appends.
 
 pub(crate) mod causal;
 pub(crate) mod deadline;
@@ -24,7 +23,7 @@ use crate::graph::{Edges, Graph, Mask, Reversed, Why};
 use crate::history::{End, History, Kind, NONE};
 use crate::prefetch::{BLOCK, prefetch};
 
-/// A level of these, without the order that it asks for.
+/// The visibility rule of a weak level, apart from session order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum View {
     Monotonic,
@@ -42,22 +41,22 @@ pub(crate) struct Forced {
     pub(crate) version: u32,
 }
 
-/// What came out.
+/// The result of checking a weak level.
 #[derive(Clone, Debug)]
 pub(crate) enum Outcome {
     Holds,
-    /// `reader` saw `writer`, and read a key that this one wrote as it was before any write.
+    /// `reader` observed `writer` but read the initial state of a key that `writer` wrote.
     Missed {
         reader: u32,
         writer: u32,
         key: u32,
     },
-    /// What must come before what, with at least one cycle.
+    /// The known and forced edges contain a cycle.
     Cyclic {
         graph: Graph,
         forced: Vec<Forced>,
     },
-    /// There was no time.
+    /// The deadline passed.
     OutOfTime,
 }
 
@@ -127,7 +126,7 @@ fn order(facts: &Facts<'_>, sessions: bool, forced: Vec<Forced>) -> Outcome {
     }
 }
 
-/// All edges of a graph that was built here.
+/// All edge kinds that this module uses.
 pub(crate) const EVERY: Mask = Mask::of(&[Why::Write, Why::Read, Why::Session, Why::Forced]);
 
 struct Search<'f, 'h> {
@@ -136,7 +135,7 @@ struct Search<'f, 'h> {
     deadline: Deadline,
 }
 
-/// Where a transaction reads a key next.
+/// A transaction's next read of a key.
 #[derive(Clone, Copy)]
 struct Place {
     transaction: u32,
@@ -189,7 +188,8 @@ impl Search<'_, '_> {
         Ok(())
     }
 
-    /// Who read of a transaction reads none of its keys as they were before: ever, or from then on.
+    /// Forces reads to reflect every observed transaction. With `monotonic`, this applies only from the observation
+    /// onwards.
     fn views(&mut self, from_then_on: bool) -> Result<(), Outcome> {
         let facts = self.facts;
         let mut places = vec![Place { transaction: NONE, at: NONE }; facts.history.keys as usize];
@@ -217,7 +217,7 @@ impl Search<'_, '_> {
             if from_then_on {
                 sources.retain(|(_, at)| (*at as usize) < reads.len());
             }
-            // From the last read to the first: for each the next one of its key that found something else.
+            // Scan backwards, linking each read to the next read of its key with a different version.
             others.clear();
             others.resize(reads.len(), NONE);
             for (at, read) in reads.iter().enumerate().rev() {
@@ -240,8 +240,8 @@ impl Search<'_, '_> {
         Ok(())
     }
 
-    /// `reader` saw `writer`: of the reads from `first` on, the first of each key that is not his must have
-    /// found something later. Later ones are forced by what that one found.
+    /// Applies `reader`'s observation of `writer` to the reads from `first` on. Per key, the first read from another
+    /// writer must return a later version. Subsequent reads follow transitively.
     fn seen(
         &mut self,
         reader: u32,
@@ -280,7 +280,7 @@ impl Search<'_, '_> {
         Ok(())
     }
 
-    /// Sessions read no key as it was before they wrote it last.
+    /// Forces reads to reflect their session's last write of the key.
     fn own(&mut self) -> Result<(), Outcome> {
         let facts = self.facts;
         let history = facts.history;
@@ -306,7 +306,7 @@ impl Search<'_, '_> {
         Ok(())
     }
 
-    /// Who sees a transaction sees all that it could have seen.
+    /// Forces reads to reflect their whole causal past.
     fn causal(&mut self) -> Result<(), Outcome> {
         causal::force(self.facts, &mut self.deadline, |writer, reader, read| {
             if read.version == NONE {

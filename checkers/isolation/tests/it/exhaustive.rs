@@ -15,13 +15,13 @@ pub(crate) struct Size {
     pub(crate) keys: usize,
 }
 
-/// What a transaction does, before anybody knows what it reads: whether each step writes, and which key.
+/// A transaction without read results: (is write, key) for each step.
 type Shape = Vec<(bool, usize)>;
 
-/// How long transactions take, and whose they are: session, begin and end of each.
+/// The session, begin and end of each transaction.
 type Times = Vec<(usize, u32, u32)>;
 
-/// The sizes that are asked for, or these.
+/// The sizes from `DURESS_EXHAUSTIVE`, or `defaults`.
 pub(crate) fn sizes(usual: &[Size]) -> Vec<Size> {
     let Ok(asked) = std::env::var("DURESS_EXHAUSTIVE") else { return usual.to_vec() };
     let size = |text: &str| {
@@ -47,8 +47,8 @@ fn shapes(size: Size) -> Vec<Shape> {
     all
 }
 
-/// All at once; one after the other, of different sessions and of one; the first two of a session and the rest
-/// beside them.
+/// Timings: all concurrent; serial in separate sessions; serial in one session; and two in one session concurrent with
+/// the rest.
 fn times(transactions: usize) -> Vec<Times> {
     let count = transactions as u32;
     let all = 0..transactions;
@@ -65,7 +65,7 @@ fn times(transactions: usize) -> Vec<Times> {
     times
 }
 
-/// Counts up numbers of which each is below its own bound; `false` once all were there.
+/// Increments a mixed-radix counter. Returns `false` on wraparound.
 fn count_up(numbers: &mut [usize], bounds: &[usize]) -> bool {
     for (number, bound) in numbers.iter_mut().zip(bounds) {
         *number += 1;
@@ -88,10 +88,10 @@ fn orders(values: &[i64]) -> Vec<Vec<i64>> {
     (0..values.len()).flat_map(first).collect()
 }
 
-/// Tells each history of some shapes: every order of each key's writes, everything that reads may find.
+/// Visits every history with the given shapes: all write orders and all read results.
 fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut(&[Vec<Note>])) {
     let names = ["x", "y", "z"];
-    // What is written to each key: the number of its step.
+    // The values written to each key. A value is the number of its step.
     let mut written: Vec<Vec<i64>> = vec![Vec::new(); keys];
     let (mut number, mut reads) = (0, Vec::new());
     for (writes, key) in shapes.iter().copied().flatten() {
@@ -101,7 +101,7 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
         }
         number += 1;
     }
-    // Registers tell no order.
+    // Registers do not reveal the write order.
     let each = |values: &Vec<i64>| if kind == Kind::ListAppend { orders(values) } else { vec![values.clone()] };
     let known: Vec<Vec<Vec<i64>>> = written.iter().map(each).collect();
     let (bounds, found): (Vec<usize>, Vec<usize>) =
@@ -111,7 +111,7 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
         let mut lengths = vec![0; reads.len()];
         loop {
             let order = |key: usize| &known[key][chosen[key]];
-            // What nobody read has no order of its own.
+            // The order of unread appends is unobservable.
             let unread = |key: usize| {
                 let longest = reads.iter().zip(&lengths).filter(|(read, _)| **read == key).map(|(_, length)| *length);
                 &order(key)[longest.max().unwrap_or(0)..]
@@ -139,7 +139,7 @@ fn each_outcome(kind: Kind, shapes: &[&Shape], keys: usize, tell: &mut dyn FnMut
     }
 }
 
-/// Compares what the engine says of every history up to a size with what is so. How many there were.
+/// Compares the checker with the oracle on every history up to `size`. Returns their number.
 pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result<Levels, String>) -> usize {
     let shapes = shapes(size);
     let mut tried = 0;
@@ -148,7 +148,7 @@ pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result
         let mut chosen = vec![0; transactions];
         loop {
             let some: Vec<&Shape> = chosen.iter().map(|at| &shapes[*at]).collect();
-            // Other names for the keys make no other history.
+            // Skip histories that differ only in key names.
             let mut keys = some.iter().copied().flatten().map(|(_, key)| *key);
             let (mut next, mut plain) = (0, true);
             while let Some(key) = keys.next().filter(|_| plain) {
@@ -157,7 +157,7 @@ pub(crate) fn compare(kind: Kind, size: Size, agree: impl Fn(&History) -> Result
             }
             if plain {
                 for (circumstance, times) in times(transactions).into_iter().enumerate() {
-                    // Nor does it matter who is who among those that run at once.
+                    // Skip permutations of concurrent transactions.
                     if circumstance == 0 && !chosen.is_sorted() {
                         continue;
                     }

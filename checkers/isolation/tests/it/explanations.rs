@@ -1,9 +1,9 @@
-//! Each anomaly is told by its transactions and by what they show.
+//! Explanations of each anomaly.
 
 use duress_isolation::notation::{history, parse};
 use duress_isolation::{Kind, Limits, PLANTED, Story, check, operations, read};
 
-/// Everything that is told of a small history.
+/// Renders the full report for a small history.
 fn told(kind: Kind, transactions: &str) -> String {
     let small = history(kind, &parse(transactions).unwrap()).unwrap();
     let operations = operations(&small);
@@ -45,7 +45,7 @@ fn every_anomaly_has_its_story() {
     insta::assert_snapshot!(all);
 }
 
-/// Whoever doesn't say what he read, or can't be told from others, is no part of a judgement.
+/// Transactions with missing read results or duplicate writes are rejected.
 #[test]
 fn what_tells_too_little_is_refused() {
     let of = |transactions: &str| operations(&history(Kind::ListAppend, &parse(transactions).unwrap()).unwrap());

@@ -1,5 +1,4 @@
-//! The engine against definitions, on small histories: everything that it says must be so, and nothing may
-//! be missing.
+//! Soundness and completeness of the checker against the definitions, on small histories.
 
 mod exhaustive;
 mod explanations;
@@ -14,8 +13,8 @@ use duress_isolation::{
     History, Kind, Level, Levels, Limits, PLANTED, Phenomenon, check, check_levels, in_time, replay, verify,
 };
 
-/// Checks a history, has everything confirmed, and compares the levels with those that hold by definition.
-/// The levels that the engine left open; or what is wrong.
+/// Checks a history, verifies the evidence and compares the levels with the oracle. Returns the undecided levels, or
+/// the disagreement.
 fn agree(history: &History) -> Result<Levels, String> {
     let report = check(history, Limits::default(), true);
     for anomaly in &report.anomalies {
@@ -29,7 +28,7 @@ fn agree(history: &History) -> Result<Levels, String> {
             in_time(history, order).map_err(refuted)?;
         }
     }
-    // A weak level by itself is decided with less, and alike.
+    // The cheaper check of a single weak level must agree.
     for level in [Level::ReadCommitted, Level::SessionReadAtomic, Level::Causal] {
         let alone = check_levels(history, Levels::of(level), Limits::default(), false);
         if alone.holds.has(level) != report.holds.has(level) || alone.violated.has(level) != report.violated.has(level)
@@ -44,7 +43,7 @@ fn agree(history: &History) -> Result<Levels, String> {
         if holds && violated {
             return Err(format!("{level} holds and is violated"));
         }
-        // What violates a level violates whatever implies it, and what holds has all that it implies.
+        // Results must be closed under implication.
         let above = level.implying().iter().find(|above| violated && !report.violated.has(*above));
         let below = level.implied().iter().find(|below| holds && !report.holds.has(*below));
         if let Some(other) = above.or(below) {
@@ -74,7 +73,7 @@ fn planted_anomalies_violate_what_they_say() {
     }
 }
 
-/// Who finds nothing but what he appended himself came before all others.
+/// A transaction that reads only its own appends precedes all other writers of the list.
 #[test]
 fn own_appends_tell_what_was_there_before() {
     let transactions = "a 4-21: y+20 x=[]
@@ -86,7 +85,7 @@ fn own_appends_tell_what_was_there_before() {
     assert!(check(&history, Limits::default(), false).violated.has(Level::SnapshotIsolation));
 }
 
-/// Real time can close a cycle with two anti-dependencies where none with one is.
+/// Real time can close a cycle with two anti-dependencies even if no cycle has just one.
 #[test]
 fn snapshots_must_not_turn_back_in_real_time() {
     let transactions = "a 0-10: x+1
@@ -124,7 +123,7 @@ fn registers_of_small_random_histories_are_judged_by_definition() {
     random::compare(Kind::Register, agree);
 }
 
-/// As many as a few seconds allow.
+/// Sizes that run in a few seconds.
 const USUAL: [exhaustive::Size; 3] = [
     exhaustive::Size { transactions: 2, steps: 2, keys: 2 },
     exhaustive::Size { transactions: 3, steps: 1, keys: 2 },

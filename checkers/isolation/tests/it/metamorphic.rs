@@ -1,4 +1,4 @@
-//! Changes to histories of which it is known what they do to the levels.
+//! Metamorphic tests: history transformations with a known effect on the levels.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ fn report(kind: Kind, noted: &[Noted]) -> Option<Report> {
     Some(check(&history(kind, noted).ok()?, Limits::default(), false))
 }
 
-/// What is to be the same: the levels, and how often each anomaly was found.
+/// The parts of a report to compare: levels and anomaly counts.
 fn said(report: &Report) -> (Levels, Levels, BTreeMap<String, usize>) {
     let counts = report.anomalies.iter().map(|anomaly| (anomaly.name(), anomaly.count));
     (report.holds, report.violated, counts.collect())
 }
 
-/// Changes many small histories, and compares what is said before and after.
+/// Transforms many small histories and compares the reports before and after.
 fn compare(change: impl Fn(&mut Vec<Noted>) -> bool, fits: impl Fn(&Report, &Report) -> bool) {
     let mut changed = 0;
     for number in 0..3_000 {
@@ -77,7 +77,7 @@ fn split_sessions_violate_less() {
     };
     compare(split, |one, other| {
         Level::ALL.into_iter().all(|level| match level.order() {
-            // Real time has the order of sessions in it, and nothing else looks at them.
+            // Real-time order implies session order, and the other levels ignore sessions.
             Order::Free | Order::RealTime => {
                 other.holds.has(level) == one.holds.has(level) && other.violated.has(level) == one.violated.has(level)
             }

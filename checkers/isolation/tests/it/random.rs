@@ -1,4 +1,4 @@
-//! Small histories at random: mostly what a database might show, now and then what none should.
+//! Small random histories: mostly plausible, occasionally corrupt.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use duress_core::seed::Seed;
 use duress_isolation::notation::{Note, Noted, history};
 use duress_isolation::{End, History, Kind, Levels};
 
-/// How many histories are compared; `DURESS_HISTORIES` says otherwise.
+/// The number of histories to compare. `DURESS_HISTORIES` overrides it.
 fn count() -> u64 {
     std::env::var("DURESS_HISTORIES").ok().and_then(|count| count.parse().ok()).unwrap_or(20_000)
 }
@@ -71,7 +71,7 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
         }
         all.push(Noted { session: format!("s{session}"), begin, end, outcome, steps });
     }
-    // Moments are different from each other: who begins at another's end begins after it.
+    // Scale the times so that all are distinct.
     let wrong = below(60) == 0;
     for (at, noted) in all.iter_mut().enumerate() {
         noted.begin = noted.begin * 16 + at as u32 * 2;
@@ -104,7 +104,7 @@ pub(crate) fn noted(seed: Seed) -> Vec<Noted> {
     all
 }
 
-/// Compares what the engine says of many histories with what is so.
+/// Compares the checker with the oracle on random histories.
 pub(crate) fn compare(kind: Kind, agree: impl Fn(&History) -> Result<Levels, String>) {
     let (mut tried, mut open) = (0, 0);
     // One history for each kind of disagreement, the shortest.
@@ -126,6 +126,6 @@ pub(crate) fn compare(kind: Kind, agree: impl Fn(&History) -> Result<Levels, Str
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.into_values().take(12).collect::<Vec<_>>().join("\n"));
-    assert!(tried * 10 > count() * 9, "only {tried} histories were fit");
+    assert!(tried * 10 > count() * 9, "only {tried} histories were well-formed");
     assert!(open * 1000 <= tried as usize, "of {open} of {tried} histories some levels were left open");
 }

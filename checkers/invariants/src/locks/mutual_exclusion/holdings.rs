@@ -1,4 +1,4 @@
-//! From a lock's operations to who held it when, by the rules of the module above.
+//! Derives hold intervals from a lock's operations, as the parent module defines them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,22 +9,22 @@ use smol_str::SmolStr;
 
 use super::granted;
 
-/// Why a holding ended.
+/// The reason that a hold ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     /// Its release was invoked.
     Released,
-    /// Its process asked for the lock again.
+    /// The process tried to acquire the lock again.
     GivenUp,
     /// A renewal was refused.
     Refused,
     /// Its lease ran out.
     Lease,
-    /// An accepted access went on past all that.
+    /// An accepted access completed after the lease expired.
     Access,
 }
 
-/// One grant, held from one moment to another.
+/// The interval in which one grant was held.
 #[derive(Clone, Debug)]
 pub(super) struct Holding {
     pub(super) lock: SmolStr,
@@ -33,13 +33,13 @@ pub(super) struct Holding {
     pub(super) by: usize,
     pub(super) from: Time,
     pub(super) to: Time,
-    /// When the lease that the client could count on ran out.
+    /// The lease expiry that the client could rely on.
     pub(super) lease_end: Time,
     end: End,
 }
 
 impl Holding {
-    /// The holding as something that can be drawn.
+    /// The hold as a timeline bar.
     pub(super) fn bar(&self, run: &Run<'_>) -> Bar {
         let what = format!("{}, token {}, {}", self.lock, self.token, self.how());
         Bar { who: text::who(&run.operations[self.by]), what, from: self.from, to: self.to }
@@ -52,7 +52,7 @@ impl Holding {
         format!("  {who} held it under token {token}{node} from {} to {}, {how}.", self.from, self.to)
     }
 
-    /// How it ended.
+    /// Describes how the hold ended.
     fn how(&self) -> String {
         match self.end {
             End::Released => "until it asked to release it".to_string(),
@@ -67,18 +67,17 @@ impl Holding {
     }
 }
 
-/// A grant and what its holder did under it.
+/// A hold whose end is still being determined.
 struct Grant {
     holding: Holding,
-    /// Since when nothing extends it any more.
+    /// The time and cause of closing. A closed grant cannot be extended.
     closed: Option<(Time, End)>,
 }
 
 /// Every holding of one lock, from its operations in the order of their invocations.
 pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<Holding> {
     let mut grants: Vec<Grant> = Vec::new();
-    // Tokens are matched to grants of the same process, and only otherwise to any: a broken
-    // target may give one token to two.
+    // Prefer the same process's grant when matching a token: a faulty target may issue one token twice.
     let mut by_token: BTreeMap<u64, Vec<(Process, usize)>> = BTreeMap::new();
     // process → its grant of this lock
     let mut current: BTreeMap<Process, usize> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Locks that nobody holds although somebody asks for them.
+//! Detects locks that stay free despite requests.
 
 use std::time::Duration;
 
@@ -7,18 +7,16 @@ use duress_core::history::{Function, Operation, Phase, Time};
 
 use super::holdings::Holding;
 
-/// What is known of a lock while nobody held it.
+/// Statistics on the periods in which a lock was free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Idle {
-    /// The longest time from a request that was made while nobody held the lock to the next grant,
-    /// or to the end of the run.
+    /// The longest time from a request for a free lock to the next grant or the end of the run.
     pub(super) longest: Duration,
-    /// How many asked for it after everything had been healed and nobody held it any more, if none
-    /// of them was granted it: perhaps a deadlock.
+    /// The number of requests after both recovery and the last hold. These suggest a deadlock.
     pub(super) in_vain: usize,
 }
 
-/// Finds the times at which nobody held a lock. O(n log n).
+/// Measures the periods in which a lock was free. O(n log n).
 pub(super) fn idle(run: &Run<'_>, operations: &[usize], holdings: &[Holding]) -> Idle {
     let asked: Vec<Time> = operations
         .iter()

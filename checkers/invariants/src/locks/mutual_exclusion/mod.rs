@@ -1,32 +1,26 @@
-//! Locks: does at most one hold a lock at a time, and do fencing tokens do their work?
+//! Checks mutual exclusion and fencing tokens for locks with leases.
 //!
-//! **Holding.** A grant is held from the completion of its acquire until the earliest of
+//! **Holds.** A grant is held from the completion of its acquire until the earliest of:
 //!
-//! - the invocation of its release, however that ends;
-//! - the invocation of the same process's next acquire of the lock (it has given the old grant up);
-//! - the completion of a renewal that was definitely refused because the grant is no longer held;
-//! - the end of its lease as the client may count on it: the invocation of the acquire, or of the
-//!   last renewal that succeeded, plus the lease. The target can't have begun to count before that
-//!   invocation, so by true time the lease ends no earlier. A renewal that failed or whose outcome
-//!   nobody knows extends nothing.
+//! - the invocation of its release, regardless of outcome;
+//! - the invocation of the same process's next acquire of the lock;
+//! - the completion of a renewal that was refused because the grant is no longer held;
+//! - lease expiry, counted from the invocation of the acquire or of the last successful renewal. The target cannot
+//!   start the lease before that invocation, so in real time it expires no earlier.
 //!
-//! An access that the resource accepted proves that its client acted as the holder until the
-//! access was over, whatever its lease said, and so extends the holding to its completion. An
-//! acquire whose outcome nobody knows grants nothing; an accepted access under a token that no
-//! acquire is known to have granted is a holding of its own, as long as the access.
+//! An accepted access proves that the client acted as the holder, and extends the hold to its completion regardless of
+//! the lease. An indeterminate acquire grants nothing. An accepted access with an unknown token counts as a hold for
+//! its own duration.
 //!
-//! Two holdings of different grants may touch, never overlap. Without fencing an overlap is a
-//! violation. With it the resource refuses the late holder, so a holder who is merely late is only
-//! reported; a lock that was granted to two while both leases ran is a violation all the same, unless
-//! clocks were harmed.
+//! Holds of different grants may touch but not overlap. Without fencing, any overlap is a violation. With fencing, the
+//! resource rejects an expired holder, so the overlap is only reported. Overlapping leases are still a violation unless
+//! clock faults were injected.
 //!
-//! **Tokens**, in both modes: if one grant was completed before another was asked for, its token
-//! is smaller; no two grants have the same; and the resource accepts no access with a token older
-//! than that of an access it had accepted before. (Martin Kleppmann, *How to do distributed
-//! locking*, 2016.)
+//! **Tokens**, in both modes, must be unique and increase in real-time order, and the resource must never accept a
+//! token older than one it has accepted (Martin Kleppmann, *How to do distributed locking*, 2016).
 //!
-//! Measured and remarked besides: how long a lock was asked for though nobody held it, and locks
-//! that nobody got after the heal though nobody held them.
+//! The checker also reports how long requests waited for a free lock, and free locks that were never granted after
+//! healing.
 
 mod holdings;
 mod idle;
@@ -41,16 +35,16 @@ use smol_str::SmolStr;
 
 use self::holdings::{Holding, holdings};
 
-/// Clocks of different nodes may be apart by about this much, and leases end by them.
+/// Tolerated skew between the node clocks that expire leases.
 const APART: Duration = Duration::from_millis(20);
 
-/// How many violations of one kind are told.
+/// Maximum number of violations listed per kind.
 const SHOWN: usize = 5;
 
 /// Checks mutual exclusion and fencing tokens.
 #[derive(Clone, Copy, Debug)]
 pub struct MutualExclusion {
-    /// The resource checks fencing tokens, so that overlapping holders do no harm.
+    /// The resource checks fencing tokens, so overlapping holders are safe.
     pub fencing: bool,
     /// The target may grant a lock while another's lease runs, and relies on tokens to make the earlier holder
     /// harmless: with fencing, that is no violation.
@@ -108,8 +102,7 @@ impl Judge for MutualExclusion {
         let asked = locks.values().flatten().any(|at| run.operations[*at].op.f == Function::Acquire);
 
         let mut wrong = Vec::new();
-        // With fencing a late holder does no harm; but that a lock is granted while another's lease runs is
-        // the target's own fault, unless its clocks were harmed.
+        // Fencing makes an expired holder safe, but overlapping leases are a bug unless clock faults were injected.
         let clocks = run.faults.iter().any(|fault| fault.kind.starts_with("clock-"));
         let harmful = |overlap: &&Overlap| !self.fencing || (!clocks && !self.regrants && overlap.of_leases() > APART);
         wrong.extend(overlaps.iter().find(harmful).map(|overlap| overlap.sentence(run)));
@@ -129,7 +122,7 @@ impl Judge for MutualExclusion {
             let overlaps = text::count(overlaps.len(), "time");
             Report::valid(self.name(), format!("Two held a lock at once {overlaps}, and fencing made it harmless."))
         };
-        // What harm was done is shown first; of what was harmless, the first.
+        // Show the first violating overlap, or else the first benign one.
         if let Some(overlap) = overlaps.iter().find(harmful).or(overlaps.first()) {
             let holdings = [&overlap.earlier, &overlap.later];
             report.bars = holdings.map(|holding| holding.bar(run)).into();
@@ -150,7 +143,7 @@ impl Judge for MutualExclusion {
             }
         }
         report.explanation.extend(in_vain.iter().take(SHOWN).cloned());
-        // What the report opens with needn't be said again.
+        // Do not repeat the summary.
         if report.explanation.first() == Some(&report.summary) {
             report.explanation.remove(0);
         }
@@ -199,7 +192,7 @@ impl Overlap {
         text::between(self.later.from, self.earlier.to.min(self.later.to))
     }
 
-    /// For how long both had a lease.
+    /// The duration for which both leases were valid.
     fn of_leases(&self) -> Duration {
         let lease = |holding: &Holding| holding.to.min(holding.lease_end);
         text::between(self.later.from, lease(&self.earlier).min(lease(&self.later)))
@@ -225,7 +218,7 @@ impl Overlap {
     }
 }
 
-/// Each holding that began during an earlier one, with that one which lasted longest.
+/// Pairs each hold that began during earlier ones with the one that ended last.
 fn overlapping(mut holdings: Vec<Holding>) -> Vec<Overlap> {
     holdings.sort_by_key(|holding| (holding.from, holding.to, holding.by));
     let mut found = Vec::new();
@@ -265,7 +258,7 @@ fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
     }
     let grants = operations.iter().filter_map(|at| Some((*at, granted(run, *at)?)));
     for (earlier, later) in older_after_newer(run, grants) {
-        // Equal tokens have been told above.
+        // Equal tokens were reported above.
         if earlier.1 > later.1 {
             wrong.push(format!(
                 "Tokens of {lock} went backwards: {}, and after that {}.",
@@ -302,14 +295,13 @@ fn late_accesses(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String>
         .collect()
 }
 
-/// Of operations with tokens: each that was invoked after another with at least as high a token
-/// was over, with the one of these that has the highest.
+/// Pairs each operation with the highest-token operation that completed before it began, if that token is at least as
+/// high.
 fn older_after_newer(
     run: &Run<'_>,
     operations: impl Iterator<Item = (usize, u64)>,
 ) -> Vec<((usize, u64), (usize, u64))> {
-    // (position, is an invocation, operation, token): what completes at a position does so before
-    // anything else is invoked, and no two events share one.
+    // (position, is invocation, operation, token). Positions are unique.
     let mut events = BTreeSet::new();
     for (at, token) in operations {
         events.insert((run.spans[at].invoked, true, at, token));
