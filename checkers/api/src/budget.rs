@@ -1,15 +1,14 @@
-//! How much a checker may spend. The only module of this crate that reads a clock.
+//! Time and memory budgets for checkers. The only module of this crate that reads a clock.
 
 use std::time::{Duration, Instant};
 
-/// What checking a history may cost.
+/// Resource limits for checking a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// Wall time for all checkers together. Checkers whose time grows linearly with the history
-    /// don't look at it; searches do, and answer `unknown` when it is over.
+    /// Wall time shared by all checkers. Linear-time checkers ignore the limit; searches return `unknown` when it
+    /// expires.
     pub time: Duration,
-    /// Memory, in bytes, that a search may use to remember where it has been. An estimate: the
-    /// history itself and the allocator's overhead come on top.
+    /// Approximate memory limit for a search's visited states, in bytes. Excludes the history and allocator overhead.
     pub memory_bytes: usize,
 }
 
@@ -20,10 +19,10 @@ impl Default for Budget {
     }
 }
 
-/// A budget whose time has begun to run.
+/// The time at which a budget expires.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
-    /// `None`: so far away that the clock can't express it.
+    /// `None` if the deadline overflows the clock.
     at: Option<Instant>,
 }
 
@@ -33,7 +32,7 @@ impl Deadline {
         Deadline { at: Instant::now().checked_add(time) }
     }
 
-    /// When it is over.
+    /// The expiry time, or `None` if it overflows the clock.
     pub fn at(self) -> Option<Instant> {
         self.at
     }
@@ -49,7 +48,7 @@ impl Deadline {
         Deadline { at: self.at.and_then(|at| at.checked_add(time)) }
     }
 
-    /// When half of what is left is over.
+    /// A deadline at half of the remaining time.
     pub fn halfway(self) -> Deadline {
         Deadline::after(self.remaining() / 2)
     }
@@ -60,7 +59,7 @@ impl Deadline {
     }
 }
 
-/// What ran out.
+/// The resource that was exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// The budget's time.

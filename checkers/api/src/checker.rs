@@ -8,18 +8,18 @@ use crate::isolation::Levels;
 use crate::report::Report;
 use crate::run::Run;
 
-/// How to judge.
+/// Settings shared by all checkers.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// How much it may cost.
+    /// Time and memory limits.
     pub budget: Budget,
     /// Whether every answer of a search must be confirmed by an independent verifier.
     pub certify: bool,
-    /// How many permits a semaphore has, where that is known.
+    /// The number of semaphore permits, if known.
     pub permits: Option<u64>,
-    /// How things are when the history begins.
+    /// The state at the start of the history.
     pub initial: Initial,
-    /// Which isolation levels transactions must keep; none: the strongest there is.
+    /// The required isolation levels. Empty means the strongest level.
     pub isolation: Levels,
 }
 
@@ -29,40 +29,39 @@ impl From<Budget> for Settings {
     }
 }
 
-/// From a history to a verdict, whether the history is live, stored or somebody else's.
+/// Computes a verdict for a live, stored or imported history.
 pub trait Judge: Send + Sync {
-    /// A short stable name, by which it is chosen.
+    /// A short, stable name that selects the checker.
     fn name(&self) -> &'static str;
 
-    /// What it says in one line: the operations that it knows, and what must be true of them.
+    /// A one-line description of the supported operations and the property checked.
     fn about(&self) -> &'static str;
 
-    /// Whether it can judge what begins so. If it can't, what it finds may be due to that.
+    /// Whether the checker supports this initial state. If not, reported violations may be spurious.
     fn heeds(&self, initial: &Initial) -> bool {
         *initial == Initial::Usual
     }
 
-    /// What a scenario can choose about it.
+    /// The options that a scenario can set.
     fn options(&self) -> &'static [Opt] {
         &[]
     }
 
-    /// The same judge with these of its options; `None` if it has none.
+    /// Returns a copy configured with these options, or `None` if the checker has no options.
     fn with(&self, _options: &Opts) -> Option<Box<dyn Judge>> {
         None
     }
 
-    /// Judges one history. Always answers, and within the budget: what can't be told within it is
-    /// [`Verdict::Unknown`](crate::Verdict::Unknown). An operation that has no meaning for the judge
-    /// is told, never passed over.
+    /// Checks one history. Always returns within the budget, with [`Verdict::Unknown`](crate::Verdict::Unknown) if
+    /// necessary. Unsupported operations are reported, never ignored.
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report;
 }
 
-/// A judge that is shown only the operations of some names, where others were asked for as well.
+/// Restricts a checker to the named operations of a mixed history.
 pub struct Part {
-    /// The judge.
+    /// The wrapped checker.
     pub judge: Box<dyn Judge>,
-    /// The names of the operations that are its business.
+    /// The names of the operations to check.
     pub functions: Vec<&'static str>,
 }
 

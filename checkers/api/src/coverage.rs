@@ -17,9 +17,9 @@ pub const OPERATIONS: &str = "operations checked";
 pub struct Coverage {
     /// The unit and what was done with it, in lower case: "keys read back".
     pub what: String,
-    /// How many were examined. Invariant: `examined <= total`.
+    /// The number examined. Invariant: `examined <= total`.
     pub examined: usize,
-    /// How many there are.
+    /// The total number.
     pub total: usize,
 }
 
@@ -37,8 +37,8 @@ impl fmt::Display for Coverage {
 }
 
 impl Report {
-    /// Records that the checker examined `examined` of `total` things. `what` completes the phrase
-    /// "80 of 100 ...", for example "keys read back". A second call with the same `what` replaces the first.
+    /// Records that the checker examined `examined` of `total` items. `label` completes the phrase "80 of 100 ...", for
+    /// example "keys read back". A second call with the same `label` replaces the first.
     pub fn cover(&mut self, what: &str, examined: usize, total: usize) {
         let name = what.replace(' ', "_");
         self.figure(format_smolstr!("coverage.{name}.examined"), examined.min(total) as f64);

@@ -2,7 +2,7 @@
 
 use crate::report::{Class, Report};
 
-/// What is wrong with an excerpt, as a doubt: these operations, which are not in it, may explain it.
+/// Downgrades a violation to `unknown`, because the `unseen` operations outside the excerpt could explain it.
 pub fn doubt(report: Report, unseen: &str) -> Report {
     let summary =
         format!("It takes {unseen} in progress when the excerpt began and not in it. Otherwise: {}", report.summary);

@@ -3,20 +3,20 @@
 use duress_core::history::Value;
 use duress_core::plugin::Opt;
 
-/// How things are when a history begins.
+/// The state at the start of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Initial {
-    /// As each judge says: registers hold nothing, sets are empty, locks are free.
+    /// The checker's default: registers are unset, sets are empty and locks are free.
     #[default]
     Usual,
-    /// Nobody knows: whatever explains the history is allowed.
+    /// Unknown: any state that explains the history is allowed.
     Any,
-    /// So. In a history with keys a map says it key by key; keys that are not in it begin as usual.
+    /// An explicit state. In a keyed history, a map gives the state per key; missing keys use the default.
     Given(Value),
 }
 
 impl Initial {
-    /// What is given of a key, or of all where there are none.
+    /// The explicit initial value of a key, or of the single object if `key` is `None`.
     pub fn of(&self, key: Option<&Value>) -> Option<&Value> {
         match (self, key) {
             (Initial::Given(Value::Map(by_key)), Some(key)) => {
@@ -31,7 +31,7 @@ impl Initial {
 impl std::str::FromStr for Initial {
     type Err = String;
 
-    /// `any`; a value as histories have it, in EDN or JSON, in which a bare word is a text; or `x=0,y=0` for a map.
+    /// Parses `any`, an EDN or JSON value (a bare word is a string), or a map written as `x=0,y=0`.
     fn from_str(text: &str) -> Result<Initial, String> {
         // As EDN, {"x":0} is a map from "x" to :0.
         if let Some(json) = Value::from_json(text).filter(|_| text.starts_with('{')) {
@@ -56,7 +56,7 @@ impl std::str::FromStr for Initial {
     }
 }
 
-/// What a scenario says of how things begin.
+/// The scenario option for the initial state.
 pub const INITIAL: Opt = Opt::text(
     "initial",
     "a value, a map such as x=0,y=0, or any",
@@ -66,7 +66,7 @@ pub const INITIAL: Opt = Opt::text(
 )
 .unset();
 
-/// Whether two values name the same thing: `x`, `"x"` and `:x` do, and `1` and `"1"`.
+/// Whether two values spell the same name, like `x`, `"x"` and `:x`, or `1` and `"1"`.
 pub fn is_same(a: &Value, b: &Value) -> bool {
     let name = |value: &Value| match value {
         Value::Text(name) | Value::Keyword(name) | Value::Symbol(name) => Some(name.to_string()),
@@ -76,7 +76,7 @@ pub fn is_same(a: &Value, b: &Value) -> bool {
     a == b || name(a).is_some_and(|a| name(b) == Some(a))
 }
 
-/// All values that [name the same thing](is_same), the value itself among them.
+/// All [equivalent spellings](is_same) of a value, including the value itself.
 pub(crate) fn spellings(value: &Value) -> Vec<Value> {
     let name = match value {
         Value::Text(name) | Value::Keyword(name) | Value::Symbol(name) => name.clone(),

@@ -2,30 +2,30 @@
 
 use duress_core::history::{Function, Op, Value};
 
-/// What is asked of a lock with a lease, or of the resource that it protects.
+/// An operation on a leased lock or on the resource that it protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockOp {
-    /// Asks for the lock.
+    /// Acquires the lock.
     Acquire {
-        /// How long it is held unless renewed.
+        /// The lease duration, unless renewed.
         lease_ms: u64,
     },
     /// Extends the lease.
     Renew {
-        /// From the acquisition.
+        /// The token returned by the acquisition.
         token: u64,
         /// The new lease, from the moment of renewal.
         lease_ms: u64,
     },
-    /// Gives the lock back.
+    /// Releases the lock.
     Release {
-        /// From the acquisition.
+        /// The token returned by the acquisition.
         token: u64,
     },
     /// Uses the resource that the lock protects: the client checks that its lease still runs by its
     /// own clock, works for a while, then writes to the resource with its token.
     Access {
-        /// From the acquisition.
+        /// The token returned by the acquisition.
         token: u64,
         /// How long the client works between its check and its write.
         work_ms: u64,
@@ -39,7 +39,7 @@ const TOKEN: &str = "token";
 const WORK: &str = "work-ms";
 
 impl LockOp {
-    /// As an operation of a history, on this lock.
+    /// Encodes this as a history operation on `lock`.
     pub fn on(self, lock: impl Into<Value>) -> Op {
         match self {
             LockOp::Acquire { lease_ms } => Op::on(Function::Acquire, lock, Value::record([(LEASE, lease_ms.into())])),
@@ -55,7 +55,7 @@ impl LockOp {
         }
     }
 
-    /// What a history's operation asks of a lock, if it is about one.
+    /// Decodes a history operation. Returns `None` if it is not a lock operation.
     #[inline]
     pub fn of(op: &Op) -> Option<LockOp> {
         let number = |name| op.value.get(name).and_then(Value::as_u64);

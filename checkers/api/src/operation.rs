@@ -4,7 +4,7 @@ use duress_core::history::{Function, Operation, Value};
 
 use crate::text;
 
-/// What an operation would leave behind: its argument, and of a cas the new value.
+/// The value that an operation writes: its argument, or the new value of a CAS.
 #[inline]
 pub fn sets(operation: &Operation) -> &Value {
     match (&operation.op.f, operation.op.value.as_sequence()) {
@@ -13,7 +13,7 @@ pub fn sets(operation: &Operation) -> &Value {
     }
 }
 
-/// What an operation found: its result, and of a cas what it compared with.
+/// The value that an operation observed: its result, or the expected value of a CAS.
 #[inline]
 pub fn saw(operation: &Operation) -> &Value {
     match (&operation.op.f, operation.op.value.as_sequence()) {
@@ -22,7 +22,7 @@ pub fn saw(operation: &Operation) -> &Value {
     }
 }
 
-/// Whether the answer to an addition says no more than that it was made. A new count would have to be judged, too.
+/// Requires the result of an add to be a plain acknowledgement. A returned count would need checking too.
 #[inline]
 pub fn says_added(operation: &Operation) -> Result<(), String> {
     let result = operation.result.as_ref().unwrap_or(&Value::Nil);
@@ -33,13 +33,12 @@ pub fn says_added(operation: &Operation) -> Result<(), String> {
     }
 }
 
-/// Where an operation stands: `line 4`, `lines 4 to 9`; of a run of ours who asked whom and when,
-/// `c1 to n2, 1.204 s to 1.310 s`.
+/// The location of an operation: `line 4` or `lines 4 to 9` if imported, otherwise `c1 to n2, 1.204 s to 1.310 s`.
 pub fn lines(operation: &Operation) -> String {
     text::place(operation).unwrap_or_else(|| operation.place())
 }
 
-/// Whether an operation takes a lock, or gives it back; `None` if it is about something else.
+/// Returns `true` for a lock acquisition, `false` for a release and `None` otherwise.
 #[inline]
 pub fn acquires(function: &Function) -> Option<bool> {
     match function {
@@ -54,20 +53,20 @@ pub fn acquires(function: &Function) -> Option<bool> {
     }
 }
 
-/// The fencing token in what an acquire gave: a number, or that of a map's `:fence` or `:token`.
+/// The fencing token in an acquisition's result: a number, or a map's `:fence` or `:token`.
 pub fn token(result: &Value) -> Option<i64> {
     ["fence", "token"].into_iter().find_map(|field| result.get(field)).unwrap_or(result).as_int()
 }
 
-/// Whether the answer to a successful operation can be that of a lock taken or given back: nothing, what was asked, a
-/// name, a token. The error says that it can't.
+/// Requires the result of a successful lock operation to be an acknowledgement: nil, the echoed argument, a success
+/// word or a token.
 pub fn says_done(operation: &Operation) -> Result<(), String> {
     let (result, asked) = (operation.result.as_ref().unwrap_or(&Value::Nil), &operation.op.value);
     let done = match result {
         Value::Nil | Value::Bool(true) => true,
         _ if result == asked => true,
         Value::Text(word) | Value::Keyword(word) => matches!(word.as_str(), "ok" | "OK" | "done"),
-        // Some say so that it was not done.
+        // Some systems return 0 for failure.
         Value::Int(0) => false,
         _ => token(result).is_some(),
     };

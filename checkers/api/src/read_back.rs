@@ -1,7 +1,7 @@
-//! Was every written key read back after the faults were healed?
+//! Checks that every written key was read back after the faults were healed.
 //!
-//! The workload's checker can only notice the loss of a key that is read afterwards. This checker reports how
-//! many keys were read, and makes the run unknown if a key could not be read.
+//! The workload's checker can only detect the loss of a key that is read afterwards. This checker reports how many keys
+//! were read, and makes the run unknown if a key could not be read.
 
 use std::collections::BTreeMap;
 

@@ -2,24 +2,24 @@
 
 use duress_core::history::{Function, Op, Value};
 
-/// What can be asked of a register.
+/// An operation on a register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterOp<V = Value> {
-    /// Its value.
+    /// Reads the value.
     Read,
-    /// Sets it.
+    /// Writes a value.
     Write(V),
-    /// Sets it to `to` if it holds `from`.
+    /// Writes `to` if the register holds `from`.
     Cas {
-        /// What it must hold.
+        /// The expected value.
         from: V,
-        /// Its new value.
+        /// The new value.
         to: V,
     },
 }
 
 impl RegisterOp<Value> {
-    /// As an operation of a history, on this register.
+    /// Encodes this as a history operation on `key`.
     pub fn on(self, key: impl Into<Value>) -> Op {
         match self {
             RegisterOp::Read => Op::on(Function::Read, key, Value::Nil),
@@ -30,7 +30,7 @@ impl RegisterOp<Value> {
 }
 
 impl<'a> RegisterOp<&'a Value> {
-    /// What a history's operation asks of a register, if it is about one.
+    /// Decodes a history operation. Returns `None` if it is not a register operation.
     #[inline]
     pub fn of(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
         match (&op.f, &op.value) {
@@ -44,7 +44,7 @@ impl<'a> RegisterOp<&'a Value> {
         }
     }
 
-    /// What it sets the register to, if it takes effect.
+    /// The value written if the operation takes effect.
     #[inline]
     pub fn sets(&self) -> Option<&'a Value> {
         match self {

@@ -1,4 +1,4 @@
-//! What a checker says.
+//! Verdicts and checker reports.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,22 +11,21 @@ use smol_str::SmolStr;
 use crate::budget::Limit;
 use crate::text;
 
-/// Whether the target kept its promise.
+/// Whether the target upheld its guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// It did, as far as this history can tell.
+    /// The history shows no violation.
     Valid,
-    /// It can't be told; the report says why.
+    /// The checker could not decide; the report gives the reason.
     Unknown,
-    /// It did not; the report proves it.
+    /// The guarantee was violated; the report gives a counterexample.
     Invalid,
 }
 
 impl Verdict {
-    /// The verdict on two things together: one violation is enough to be invalid, and one doubt
-    /// to be unknown.
+    /// Combines two verdicts. Invalid takes precedence over unknown, and unknown over valid.
     pub fn merge(self, other: Verdict) -> Verdict {
         self.max(other)
     }
@@ -42,18 +41,18 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Which kind of not valid. Ordered by what to look at first.
+/// The cause of an invalid or unknown verdict, in ascending priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
     /// The history or the budget doesn't suffice for a verdict.
     Inconclusive,
-    /// The target was asked and did not serve.
+    /// The target did not serve requests.
     Unavailable,
     /// The harness itself failed; this says nothing about the target.
     Infrastructure,
-    /// The target broke a promise.
+    /// The target violated a guarantee.
     Bug,
 }
 
@@ -68,11 +67,11 @@ impl fmt::Display for Class {
     }
 }
 
-/// Rows under headings, for whoever shows reports.
+/// A table in a report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Table {
-    /// What the table shows.
+    /// The title.
     pub title: String,
     /// The headings.
     pub columns: Vec<String>,
@@ -80,65 +79,65 @@ pub struct Table {
     pub rows: Vec<Vec<String>>,
 }
 
-/// Things and what leads from one to the other.
+/// A directed graph with labelled edges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Drawing {
-    /// The things, by short names.
+    /// Short node labels.
     pub nodes: Vec<String>,
-    /// From which of them to which, and why.
+    /// Edges as (source index, destination index, label).
     pub edges: Vec<(usize, usize, String)>,
 }
 
-/// Something that somebody had from one moment to another: a lock, the lead.
+/// An interval during which a lock or leadership was held.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Bar {
-    /// Who had it.
+    /// The holder.
     pub who: String,
-    /// What it was, and how it ended.
+    /// A description of the held resource and of how the interval ended.
     pub what: String,
-    /// Since when.
+    /// The start time.
     #[cfg_attr(feature = "schemars", schemars(with = "u64"))]
     pub from: Time,
-    /// Until when.
+    /// The end time.
     #[cfg_attr(feature = "schemars", schemars(with = "u64"))]
     pub to: Time,
 }
 
-/// What one checker says of one run.
+/// One checker's result for one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Report {
-    /// Which checker.
+    /// The checker's name.
     pub checker: SmolStr,
-    /// Its verdict.
+    /// The verdict.
     pub verdict: Verdict,
     /// The verdict in one sentence.
     pub summary: String,
-    /// The story behind it, line by line: why it is invalid or unknown, and remarks.
+    /// Lines that explain an invalid or unknown verdict, and any remarks.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub explanation: Vec<String>,
-    /// What was measured or counted, by stable names that end in their unit where they have one.
+    /// Metrics. Names are stable and end in the unit, if any.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub figures: BTreeMap<SmolStr, f64>,
-    /// What was measured or counted, for people.
+    /// Human-readable measurements.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub tables: Vec<Table>,
-    /// The operations that show a violation, as few as were found: their indices among those of the
-    /// history that was judged, ascending. Empty if the checker names none.
+    /// The smallest counterexample found, as ascending operation indices into the checked history. Empty if the checker
+    /// provides none.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub core: Vec<usize>,
-    /// The orders that were tried of those operations, where there are few, and what each fails at.
+    /// For a small counterexample, the attempted linearizations and where each fails.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub orders: Vec<DeadEnd>,
-    /// What can be drawn of a violation: a cycle.
+    /// A graph of the violation, such as a dependency cycle.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub drawing: Option<Drawing>,
-    /// Who had what at the same time, though only one may have it.
+    /// Overlapping intervals that violate mutual exclusion.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub bars: Vec<Bar>,
-    /// Which kind of not valid; `None` exactly when the verdict is valid.
+    /// The cause of the verdict; `None` exactly when the verdict is valid.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub class: Option<Class>,
 }
@@ -160,17 +159,17 @@ impl Report {
         }
     }
 
-    /// A report that finds nothing wrong.
+    /// Creates a `valid` report.
     pub fn valid(checker: &str, summary: impl Into<String>) -> Report {
         Report::new(checker, Verdict::Valid, None, summary.into())
     }
 
-    /// A report that can't tell.
+    /// Creates an `unknown` report.
     pub fn unknown(checker: &str, class: Class, summary: impl Into<String>) -> Report {
         Report::new(checker, Verdict::Unknown, Some(class), summary.into())
     }
 
-    /// A report on a history of which one operation, at `place`, has no meaning for the judge.
+    /// Creates an `unknown` report for an unsupported operation at `location`.
     pub fn unfit(checker: &str, place: &str, why: &str) -> Report {
         let summary = format!("{} has no meaning for {checker}: {why}.", text::capital(place));
         let mut report = Report::unknown(checker, Class::Inconclusive, summary);
@@ -178,26 +177,26 @@ impl Report {
         report
     }
 
-    /// The figure of a report that says that some operation has no meaning for the judge.
+    /// The metric that marks an unsupported operation.
     pub const UNFIT: &str = "unfit";
 
-    /// Whether the judge had no meaning for an operation, so that it judged nothing.
+    /// Whether an unsupported operation prevented the check.
     pub fn is_unfit(&self) -> bool {
         self.figures.contains_key(Report::UNFIT)
     }
 
-    /// A report on a history in which nothing shows what there was.
+    /// Creates an `unknown` report for a history that never observes the state.
     pub fn silent(checker: &str) -> Report {
         Report::unknown(checker, Class::Inconclusive, "Nothing was read or taken out: nothing to judge.")
     }
 
-    /// The figure of a report whose judge had to give up a search.
+    /// The metric that marks an abandoned search.
     pub const GIVEN_UP: &str = "given_up";
 
-    /// The figure of a report whose judge gave up for want of time alone.
+    /// The metric that marks a search abandoned only because of the time limit.
     pub const OUT_OF_TIME: &str = "out_of_time";
 
-    /// A report on searches that met these limits, and how far they came.
+    /// Creates an `unknown` report for searches that reached `limits`.
     pub fn ran_out(checker: &str, limits: impl IntoIterator<Item = Limit>, how_far: &str) -> Report {
         let memory = limits.into_iter().any(|limit| limit == Limit::Memory);
         let (limit, what) = if memory { (Limit::Memory, "memory") } else { (Limit::Time, "time") };
@@ -207,7 +206,7 @@ impl Report {
         report
     }
 
-    /// Notes that the judge met this limit.
+    /// Records that the checker reached `limit`.
     pub fn give_up(&mut self, limit: Limit) {
         self.figure(Report::GIVEN_UP, 1.0);
         if limit == Limit::Time {
@@ -215,40 +214,40 @@ impl Report {
         }
     }
 
-    /// Whether the judge might have found something with more time alone.
+    /// Whether more time alone might have revealed a violation.
     pub fn is_out_of_time(&self) -> bool {
         self.figures.contains_key(Report::OUT_OF_TIME)
     }
 
-    /// Whether the judge might have found something, with more time or memory.
+    /// Whether more time or memory might have revealed a violation.
     pub fn gave_up(&self) -> bool {
         self.figures.contains_key(Report::GIVEN_UP)
     }
 
-    /// A report of a broken promise.
+    /// Creates an `invalid` report.
     pub fn invalid(checker: &str, summary: impl Into<String>) -> Report {
         Report::new(checker, Verdict::Invalid, Some(Class::Bug), summary.into())
     }
 
-    /// Operations get the numbers that they have in another history.
+    /// Maps operation indices to those of another history.
     pub fn renumber(&mut self, numbers: &[usize]) {
         let orders = self.orders.iter_mut().flat_map(|end| end.order.iter_mut().chain([&mut end.impossible]));
         self.core.iter_mut().chain(orders).for_each(|at| *at = numbers[*at]);
     }
 
-    /// Adds a figure.
+    /// Sets a metric.
     pub fn figure(&mut self, name: impl Into<SmolStr>, value: f64) {
         self.figures.insert(name.into(), value);
     }
 }
 
-/// What all checkers say of one run.
+/// The combined reports of all checkers for one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Results {
     /// The verdict on the run.
     pub verdict: Verdict,
-    /// Which kind of not valid.
+    /// The cause of an invalid or unknown verdict.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub class: Option<Class>,
     /// Each checker's report, in the order in which the checkers were given.
@@ -256,7 +255,7 @@ pub struct Results {
 }
 
 impl Results {
-    /// Puts reports together. No reports at all are `unknown`: nothing has been judged.
+    /// Combines reports. An empty list is `unknown`, because nothing was checked.
     pub fn of(reports: Vec<Report>) -> Results {
         let Some(verdict) = reports.iter().map(|r| r.verdict).reduce(Verdict::merge) else {
             return Results { verdict: Verdict::Unknown, class: Some(Class::Inconclusive), reports };
@@ -266,22 +265,21 @@ impl Results {
     }
 }
 
-/// An order that goes no further. Operations are told by their indices among those of the history that was
-/// judged.
+/// A partial linearization that cannot be extended. Operations are indices into the checked history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct DeadEnd {
-    /// The operations that fit, one after the other.
+    /// The linearized operations, in order.
     pub order: Vec<usize>,
-    /// One that must come next and can't.
+    /// An operation that must come next but is illegal in this state.
     pub impossible: usize,
-    /// What it would have given there, where that can be said.
+    /// The result that the model expected, if known.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instead: Option<String>,
 }
 
 impl DeadEnd {
-    /// The same of operations with other indices; those without one are left out.
+    /// Maps the operation indices, dropping unmapped operations.
     pub fn renamed(mut self, name: impl Fn(usize) -> Option<usize>) -> Option<DeadEnd> {
         self.order = self.order.into_iter().filter_map(&name).collect();
         self.impossible = name(self.impossible)?;

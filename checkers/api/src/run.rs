@@ -1,4 +1,4 @@
-//! A history made ready for judging: operations paired, faults as spans of time, phases.
+//! A history prepared for checking: paired operations, fault intervals and phases.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,11 +12,11 @@ use smol_str::SmolStr;
 /// One fault, from its start to its end.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultSpan {
-    /// Names it within the run.
+    /// The fault's ID within the run.
     pub fault: u64,
     /// `partition`, `crash`, `pause`, ….
     pub kind: SmolStr,
-    /// The fault in words.
+    /// A human-readable description.
     pub what: String,
     /// The hosts that were hit.
     pub hosts: Vec<Host>,
@@ -26,19 +26,19 @@ pub struct FaultSpan {
     pub start: Option<Time>,
     /// When it was healed; `None` if it never was.
     pub end: Option<Time>,
-    /// What was measured of it.
+    /// Measurements that verify the fault.
     pub evidence: Vec<Evidence>,
 }
 
 impl FaultSpan {
-    /// Whether the fault was in force at some moment of `from..=to`.
+    /// Whether the fault was active at any time in `from..=to`.
     pub fn overlaps(&self, from: Time, to: Time) -> bool {
         self.start.is_some_and(|start| start <= to) && self.end.is_none_or(|end| end >= from)
     }
 }
 
-/// The positions of an operation's events in the history. They order events more finely than
-/// times do: what stands earlier in a history happened no later.
+/// The positions of an operation's events in the history. Positions break timestamp ties: an earlier position never has
+/// a later time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The invocation.
@@ -56,35 +56,34 @@ impl Span {
     }
 }
 
-/// One history, ready to be judged: of a run of ours, live or stored, or made elsewhere.
+/// A live, stored or imported history, prepared for checking.
 #[derive(Clone, Debug)]
 pub struct Run<'a> {
-    /// All events; none of a history that was made elsewhere.
+    /// All events. Empty for another tool's history.
     pub events: &'a [Event],
     /// The operations, in the order of their invocations.
     pub operations: Cow<'a, [Operation]>,
-    /// What the ambiguous cases mean in this history.
+    /// The interpretation of ambiguous results.
     pub conventions: Conventions,
-    /// Whether the history was made by something else than a run of ours, so that it has neither
-    /// phases nor hosts nor faults that can be judged.
+    /// Whether another tool produced the history, so that it has no phases, hosts or faults to check.
     pub foreign: bool,
-    /// Where each operation's events stand; as long as `operations`.
+    /// The event positions of each operation. Parallel to `operations`.
     pub spans: Vec<Span>,
-    /// What the run is.
+    /// The run's metadata.
     pub header: Option<Header>,
     /// The faults, in the order in which they first appear.
     pub faults: Vec<FaultSpan>,
-    /// When each phase was entered, with the position of that event, in order.
+    /// Phase transitions in order, each with its time and event position.
     pub phases: Vec<(Phase, Time, usize)>,
-    /// The run came to its end ([`Phase::End`] was seen) and no line was cut off.
+    /// Whether the run reached [`Phase::End`] and the history is not truncated.
     pub complete: bool,
-    /// When the last event happened.
+    /// The time of the last event.
     pub end: Time,
-    /// Objects that were found valid already, and whose operations were left out.
+    /// The number of objects that were already found valid and whose operations are omitted.
     pub besides: usize,
-    /// It is a part of a longer history: something may have been in progress when it began that it doesn't have.
+    /// Whether this is an excerpt of a longer history. Operations in progress at its start may be missing.
     pub excerpt: bool,
-    /// The processes whose first operation began before that, in ascending order.
+    /// The processes whose first operation began before the excerpt, in ascending order.
     pub before: Vec<Process>,
 }
 
@@ -135,7 +134,7 @@ impl<'a> Run<'a> {
             complete: false,
             end: events.last().map_or(Time(0), |event| event.time),
         };
-        // fault → its place in `run.faults`
+        // Maps a fault ID to its index in `run.faults`.
         let mut known = BTreeMap::new();
         for (at, event) in events.iter().enumerate() {
             match &event.kind {
@@ -176,7 +175,7 @@ impl<'a> Run<'a> {
             span.links = event.links.clone();
         }
         match event.stage {
-            // A fault that starts again is as long as from its first start to its last end.
+            // A repeated fault spans from its first start to its last end.
             Stage::Start => {
                 span.start.get_or_insert(time);
                 span.end = None;
@@ -185,24 +184,24 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The faults in force at a moment.
+    /// The faults active at a given time.
     pub fn faults_in_force(&self, at: Time) -> impl Iterator<Item = &FaultSpan> {
         self.faults_during(at, at)
     }
 
-    /// The faults in force at some moment of `from..=to`.
+    /// The faults active at any time in `from..=to`.
     pub fn faults_during(&self, from: Time, to: Time) -> impl Iterator<Item = &FaultSpan> {
         self.faults.iter().filter(move |fault| fault.overlaps(from, to))
     }
 
-    /// The same run without what the harness asked by itself, and for each operation left its number
-    /// in this one; `None` if there is nothing of that kind.
+    /// Removes the harness's probes and returns the original indices of the remaining operations. Returns `None` if
+    /// there are no probes.
     pub fn without_probes(&self) -> Option<(Run<'_>, Vec<usize>)> {
         let is_probe = |operation: &Operation| !self.foreign && operation.op.is_probe();
         self.operations.iter().any(is_probe).then(|| self.only(|operation| !is_probe(operation)))
     }
 
-    /// The same run with only some of its operations, and for each of those its number in this one.
+    /// Filters the operations and returns the original indices of those that remain.
     pub fn only(&self, wanted: impl Fn(&Operation) -> bool) -> (Run<'_>, Vec<usize>) {
         let kept: Vec<usize> = (0..self.operations.len()).filter(|at| wanted(&self.operations[*at])).collect();
         let operations = kept.iter().map(|at| self.operations[*at].clone()).collect();
@@ -210,8 +209,8 @@ impl<'a> Run<'a> {
         (Run { operations: Cow::Owned(operations), spans, ..self.clone() }, kept)
     }
 
-    /// The same run with what began before an excerpt taken for what may have happened or not: if it happened before, what
-    /// there was at first has it already. Nothing if there is nothing like that.
+    /// Marks operations that began before the excerpt as indeterminate, because the initial state may already include
+    /// their effects. Returns `None` if there are none.
     pub fn unsure_of_the_first(&self) -> Option<Run<'_>> {
         if self.before.is_empty() {
             return None;
@@ -242,13 +241,13 @@ impl<'a> Run<'a> {
         entered.checked_sub(1).map_or(Phase::Main, |last| self.phases[last].0)
     }
 
-    /// When a phase was first entered.
+    /// The time at which a phase was first entered.
     pub fn phase_start(&self, phase: Phase) -> Option<Time> {
         self.phases.iter().find(|(p, ..)| *p == phase).map(|(_, time, _)| *time)
     }
 
-    /// Whether any operation shows what there was: a read, a removal, a cas that found what it asked for. What nobody
-    /// has seen can't be wrong.
+    /// Whether any operation observes the state: a read, a removal or a successful CAS. Without one, no violation is
+    /// detectable.
     pub fn shows_something(&self) -> bool {
         let shows = |operation: &Operation| {
             let answered = matches!(operation.result, Some(duress_core::history::Value::Bool(_)));
@@ -258,7 +257,7 @@ impl<'a> Run<'a> {
         self.operations.iter().any(|operation| known(operation) && shows(operation))
     }
 
-    /// The operations that the target confirmed, with their numbers.
+    /// The `ok` operations and their indices.
     pub fn confirmed(&self) -> impl Iterator<Item = (usize, &Operation)> {
         self.operations.iter().enumerate().filter(|(_, operation)| operation.outcome == Outcome::Ok)
     }

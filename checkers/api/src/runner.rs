@@ -10,16 +10,15 @@ use crate::report::{Class, Report, Results};
 use crate::run::Run;
 use crate::{nil_reads, read_back, text};
 
-/// Lets one judge judge. One that panics yields an unknown verdict of class
-/// [`Class::Infrastructure`].
-pub fn judge(judge: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
-    // The judge is not used again, so nothing it left half done can be seen.
-    catch_unwind(AssertUnwindSafe(|| judge.judge(run, settings)))
-        .unwrap_or_else(|panic| crashed(judge.name(), panic.as_ref()))
+/// Runs one checker. A panic yields an unknown verdict of class [`Class::Infrastructure`].
+pub fn judge(checker: &dyn Judge, run: &Run<'_>, settings: &Settings) -> Report {
+    // The checker is not used again, so inconsistent state after a panic is unobservable.
+    catch_unwind(AssertUnwindSafe(|| checker.judge(run, settings)))
+        .unwrap_or_else(|panic| crashed(checker.name(), panic.as_ref()))
 }
 
-/// Runs every judge and puts the reports together. The budget's time is shared: a judge gets what
-/// the ones before it have left. A run with final reads also gets a `read-back` report. A run that is [unfinished] is never valid.
+/// Runs all checkers in order under one shared time budget and combines their reports. A run with final reads also gets
+/// a `read-back` report. An [unfinished] run is never valid.
 pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) -> Results {
     let deadline = Deadline::after(settings.budget.time);
     let check = |one: &dyn Judge| {
@@ -30,9 +29,8 @@ pub fn check_all(run: &Run<'_>, judges: &[Box<dyn Judge>], settings: &Settings) 
     Results::of(reports.chain(read_back::check(run)).chain(unfinished(run)).collect())
 }
 
-/// What is said of a run of ours that did not come to its end, or whose target did not come back when
-/// everything was healed: that what it would still have shown is not known. `None` if all is well, or if
-/// the history was made elsewhere, where nobody notes such things.
+/// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`
+/// otherwise, and for other tools' histories, which do not record this.
 pub fn unfinished(run: &Run<'_>) -> Option<Report> {
     if run.foreign {
         return None;
@@ -41,7 +39,7 @@ pub fn unfinished(run: &Run<'_>) -> Option<Report> {
         let said = format!("The run was cut short after {}: what it would still have shown is not known.", run.end);
         return Some(Report::unknown("complete", Class::Inconclusive, said));
     }
-    // Of histories without phases nobody can tell.
+    // Recovery cannot be assessed without phases.
     run.phases.iter().find(|(phase, ..)| matches!(phase, Phase::Main | Phase::Recovery))?;
     let last = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final).map(|(_, _, at)| *at);
     let said = match last {
@@ -71,7 +69,7 @@ fn crashed(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
     report
 }
 
-/// Judges what a workload asked, without what the harness asked by itself.
+/// Checks the workload's operations, excluding the harness's probes.
 pub fn of_the_workload(history: &Run<'_>, judge: impl FnOnce(&Run<'_>) -> Report) -> Report {
     let without_probes = history.without_probes();
     let own = without_probes.as_ref().map_or(history, |(own, _)| own);

@@ -1,4 +1,4 @@
-//! Times, counts and lists as people read them. Knows nothing of what they are about.
+//! Formats times, counts and lists for reports.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub fn between(from: Time, to: Time) -> Duration {
     to.duration().saturating_sub(from.duration())
 }
 
-/// A text with its first letter large.
+/// Capitalizes the first letter.
 pub fn capital(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
@@ -36,7 +36,7 @@ pub fn count(n: usize, one: &str) -> String {
     if n == 1 { format!("1 {one}") } else { format!("{n} {one}s") }
 }
 
-/// The first for one, the other for none and several: `was`, `were`.
+/// Selects the singular or plural form: `was`, `were`.
 pub fn by_number(n: usize, one: &'static str, several: &'static str) -> &'static str {
     if n == 1 { one } else { several }
 }
@@ -54,7 +54,7 @@ pub fn list<T: AsRef<str>>(items: &[T], limit: usize) -> String {
     }
 }
 
-/// Who asked: `process 4 on c1`.
+/// Describes the invoking process: `process 4 on c1`.
 pub fn who(operation: &Operation) -> String {
     match &operation.client {
         Some(client) => format!("process {} on {}", operation.process.0, client.host),
@@ -62,15 +62,15 @@ pub fn who(operation: &Operation) -> String {
     }
 }
 
-/// Where and when an operation of a run of ours was: `c1 to n2, 1.204 s to 1.310 s`. Nothing is known
-/// of those of other histories.
+/// Describes an operation's route and interval: `c1 to n2, 1.204 s to 1.310 s`. Returns `None` for other tools'
+/// histories.
 pub fn place(operation: &Operation) -> Option<String> {
     let client = operation.client.as_ref()?;
     let node = operation.node.as_ref().unwrap_or(&client.node);
     Some(format!("{} to {node}, {}", client.host, when(operation)))
 }
 
-/// From one place of the text to another: `lines 4 to 9`, `entries 4 to 9`, `line 4`.
+/// Formats a source range: `lines 4 to 9`, `entries 4 to 9`, `line 4`.
 pub fn lines(from: Moment, to: Moment) -> String {
     match (from.line, to.line) {
         (0, _) => format!("entries {} to {}", from.index + 1, to.index + 1),
@@ -79,7 +79,7 @@ pub fn lines(from: Moment, to: Moment) -> String {
     }
 }
 
-/// When an operation began and ended: `1.204 s to 1.310 s`.
+/// Formats an operation's interval: `1.204 s to 1.310 s`.
 pub(crate) fn when(operation: &Operation) -> String {
     match operation.ended() {
         Some(end) => format!("{} to {end}", operation.began()),
@@ -87,13 +87,13 @@ pub(crate) fn when(operation: &Operation) -> String {
     }
 }
 
-/// That operations have no meaning for what is judged, of which this is the first.
+/// Describes `n` unsupported operations, citing the first.
 pub fn unfit(what: &str, n: usize, first: &Operation) -> String {
     let (have, place) = (if n == 1 { "has" } else { "have" }, first.invoked.place());
     format!("{} {have} no meaning for {what}, the first at {place}: {}.", count(n, "operation"), first.op)
 }
 
-/// Which faults were in force between two moments, as a line, if there were any.
+/// Lists the faults active between two times, if any.
 pub fn faults(run: &Run<'_>, from: Time, to: Time) -> Option<String> {
     let spans: Vec<String> = run
         .faults_during(from, to)

@@ -1,4 +1,4 @@
-//! Values of histories as small numbers, so that searches compare and copy words only.
+//! Interns history values as small integers, which searches can compare and copy cheaply.
 
 use std::collections::HashMap;
 
@@ -7,24 +7,24 @@ use duress_core::history::{Conventions, NilRead, Value};
 use crate::initial::spellings;
 use crate::nil_reads::Reads;
 
-/// Whole numbers from zero to below this are looked up in a table.
+/// Non-negative integers below this bound use a direct lookup table.
 const TABLE: i64 = 1 << 22;
 
-/// Numbers values in the order in which they are first met, from one; zero is `nil`.
+/// Assigns IDs to values in order of first use, starting at 1. Zero is `nil`.
 pub struct Values {
     nil_read: NilRead,
-    /// The reads that [`Values::tells`] was asked about.
+    /// Counts of the reads passed to [`Values::tells`].
     pub reads: Reads,
     table: Vec<u32>,
     others: HashMap<Value, u32>,
     last: u32,
 }
 
-/// The number of `nil`.
+/// The ID of `nil`.
 pub const NIL: u32 = 0;
 
 impl Values {
-    /// No values yet, of a history with these conventions.
+    /// Creates an empty interner for a history with these conventions.
     pub fn new(conventions: Conventions) -> Values {
         Values {
             nil_read: conventions.nil_read,
@@ -35,7 +35,7 @@ impl Values {
         }
     }
 
-    /// The number of a value that was read inside a larger result; `None` if it tells nothing.
+    /// Interns a value read as part of a larger result. Returns `None` for a discarded `nil` read.
     #[inline]
     pub fn tells(&mut self, value: &Value) -> Option<u32> {
         if value.is_nil() && self.nil_read == NilRead::Unknown {
@@ -46,23 +46,22 @@ impl Values {
         Some(self.number(value))
     }
 
-    /// The numbers of all values so far that name the same thing: `x`, `"x"` and `:x` do. That of the
-    /// value itself if none does.
+    /// The IDs of all interned spellings of `name`, such as `x`, `"x"` and `:x`. Interns `name` if there are none.
     pub fn named(&mut self, name: &Value) -> Vec<u32> {
-        let known: Vec<u32> = spellings(name).iter().filter_map(|name| self.known(name)).collect();
-        if known.is_empty() { vec![self.number(name)] } else { known }
+        let ids: Vec<u32> = spellings(name).iter().filter_map(|name| self.known(name)).collect();
+        if ids.is_empty() { vec![self.number(name)] } else { ids }
     }
 
-    /// The number of a value that was met.
+    /// The ID of an already interned value.
     fn known(&self, value: &Value) -> Option<u32> {
         match value {
             Value::Nil => Some(NIL),
-            Value::Int(int @ 0..TABLE) => self.table.get(*int as usize).copied().filter(|number| *number != NIL),
+            Value::Int(int @ 0..TABLE) => self.table.get(*int as usize).copied().filter(|id| *id != NIL),
             other => self.others.get(other).copied(),
         }
     }
 
-    /// The number of a value; equal values have equal numbers.
+    /// Interns a value. Equal values have equal IDs.
     #[inline]
     pub fn number(&mut self, value: &Value) -> u32 {
         match value {
@@ -79,8 +78,8 @@ impl Values {
                 self.table[at]
             }
             other => {
-                if let Some(known) = self.others.get(other) {
-                    return *known;
+                if let Some(id) = self.others.get(other) {
+                    return *id;
                 }
                 self.last += 1;
                 self.others.insert(other.clone(), self.last);
@@ -90,13 +89,13 @@ impl Values {
     }
 }
 
-/// No call.
+/// The sentinel for a missing call.
 pub const NONE: u32 = u32::MAX;
 
-/// Elements below this many times the calls are looked up in a table.
+/// Elements below this multiple of the call count use a direct lookup table.
 const SPARSITY: usize = 2;
 
-/// Which item a value is.
+/// Maps integer values to item indices.
 pub struct Index {
     table: Vec<u32>,
     others: HashMap<i64, u32>,

@@ -1,9 +1,8 @@
-//! How long models take to judge generated histories, reading apart.
-//! `cargo bench -p duress-linearizability --bench models`; a word as argument chooses rows.
+//! Measures the models on generated histories, excluding parsing. Run `cargo bench -p duress-linearizability --bench
+//! models`; an argument filters the rows.
 //!
-//! Times are of [`Judge::judge`](duress_checker_api::Judge::judge) on a history in memory:
-//! reading it as calls, judging and, if it is invalid, finding the operations to blame. The least
-//! of a few runs, as other work on the machine only ever adds; and processor time, of all threads.
+//! Times cover decoding, checking and, for an invalid history, shrinking. Each is the minimum of several runs, because
+//! background load only adds time. CPU time includes all threads.
 
 use std::time::{Duration, Instant};
 

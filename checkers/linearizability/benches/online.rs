@@ -1,9 +1,8 @@
-//! How fast the engine follows a growing history, and that its memory doesn't grow with it.
-//! `cargo bench -p duress-linearizability --bench online`; a number as argument is how many operations
-//! (default: ten million).
+//! Measures the online checker's throughput and shows that its memory is bounded. Run `cargo bench -p
+//! duress-linearizability --bench online`; an argument sets the operation count (default: ten million).
 //!
-//! Processor time of feeding all events, single-threaded, and the most bytes that the engine says
-//! are in use, looked at every thousand events, after a tenth of the history and after all of it.
+//! Reports single-threaded CPU time and the engine's peak memory estimate, sampled every 1,000 events, after a tenth of
+//! the history and at its end.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{Initial, Judge, Report, Run, Settings};
 use duress_core::plugin::Opts;
 
-/// A judge of things that don't begin as usual.
+/// A checker with a configured initial state.
 struct Begun {
     judge: Box<dyn Judge>,
     initial: Initial,

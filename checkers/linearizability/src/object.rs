@@ -12,9 +12,9 @@ use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
 /// An operation as a call of an object.
 pub(crate) struct Call<S: SequentialSpec> {
-    /// What was asked.
+    /// The operation.
     pub op: S::Op,
-    /// What came back; `None` if nobody knows whether it took effect.
+    /// The result, or `None` if the call is indeterminate.
     pub ret: Option<S::Ret>,
     /// See [`Entry::passive`].
     pub passive: bool,
@@ -26,7 +26,7 @@ impl<S: SequentialSpec> Call<S> {
         Call { op, ret, passive: false }
     }
 
-    /// A call that only looked.
+    /// A read-only call.
     pub(crate) fn look(op: S::Op, ret: S::Ret) -> Self {
         Call { op, ret: Some(ret), passive: true }
     }
@@ -35,28 +35,28 @@ impl<S: SequentialSpec> Call<S> {
 /// A call of an object.
 pub(crate) type CallOf<O> = Entry<Op<O>, <<O as Object>::Spec as SequentialSpec>::Ret>;
 
-/// What an object answers.
+/// An object's result type.
 pub(crate) type RetOf<O> = <<O as Object>::Spec as SequentialSpec>::Ret;
 
-/// What can be asked of an object.
+/// An object's operation type.
 pub(crate) type Op<O> = <<O as Object>::Spec as SequentialSpec>::Op;
 
-/// Calls that can be judged apart from all others.
+/// Calls that can be checked independently of all others.
 pub(crate) struct Part<S: SequentialSpec> {
-    /// Of which key, where the history has keys.
+    /// The key, if the history has keys.
     pub key: Option<Value>,
     /// The calls, in the order of their invocations.
     pub entries: Vec<Entry<S::Op, S::Ret>>,
-    /// Which operation of the history each is; [`NOBODY`] if it only stands for how the object was.
+    /// Each call's operation index in the history, or [`NOBODY`] for calls that set up the initial state.
     pub sources: Vec<u32>,
 }
 
-/// The source of calls that no operation made.
+/// The source index of synthetic calls.
 pub(crate) const NOBODY: u32 = u32::MAX;
 
-/// A sequential object that histories can be judged against.
+/// A sequential object that histories can be checked against.
 pub(crate) trait Object: Send + Sync {
-    /// What it does.
+    /// The sequential specification.
     type Spec: SequentialSpec<Op: Clone + PartialEq + Send + Sync, Ret: Clone + Send + Sync>
         + Clone
         + Eq
@@ -67,19 +67,18 @@ pub(crate) trait Object: Send + Sync {
     /// The name that `--model` takes.
     fn name(&self) -> &'static str;
 
-    /// What it says in one line.
+    /// A one-line description.
     fn about(&self) -> &'static str;
 
-    /// How it is at first.
+    /// The default initial state.
     fn initial(&self) -> Self::Spec;
 
-    /// Of which object an operation is, where there are several.
+    /// The key of the object that an operation accesses.
     fn key<'o>(&self, operation: &'o Operation) -> Option<&'o Value> {
         operation.op.key.as_ref()
     }
 
-    /// What has to be asked of it, as it is at first, to bring it to a given state. The error says
-    /// why that is no state of it.
+    /// The operations that lead from the default state to `state`. Fails if `state` is invalid for this object.
     fn begin(&self, state: &Value, _values: &mut Values) -> Result<Vec<Op<Self>>, String> {
         Err(format!("it can't begin with {state}"))
     }
@@ -89,32 +88,29 @@ pub(crate) trait Object: Send + Sync {
         self.begin(state, values)
     }
 
-    /// What may have been asked of it before these calls, if nobody knows: enough ways for one of
-    /// them to explain the calls if any state does. `None`: can't be told.
+    /// Candidate prefixes for an unknown initial state: if any state explains the calls, one of these does. Returns
+    /// `None` if they cannot be enumerated.
     fn pasts(&self, _entries: &Entries<Self::Spec>) -> Option<Vec<Vec<Op<Self>>>> {
         None
     }
 
-    /// Whether others than those who are seen can change it in any way, so that whatever an excerpt shows may be due to
-    /// operations that are not in it.
+    /// Whether operations missing from an excerpt could change the object arbitrarily, and so explain any result.
     fn is_open(&self) -> bool {
         true
     }
 
-    /// An operation by somebody who is not in an excerpt that would explain a call at which every order fails, where one
-    /// does; and what it is called.
+    /// An operation missing from an excerpt that would explain a blocking call, and its display name.
     fn unseen(&self, _call: &CallOf<Self>) -> Option<(Op<Self>, &'static str)> {
         None
     }
 
-    /// Whether looking at it tells it how it was, after some of its [`Object::pasts`]. Then no call is
-    /// passive.
+    /// Whether reads refine an unknown state after one of [`Object::pasts`]. If so, no call is passive.
     fn learns(&self) -> bool {
         false
     }
 
-    /// Reads an operation of which `known` is known as calls: none if it tells nothing. An error
-    /// says why the operation has no meaning here.
+    /// Decodes an operation into calls, or into none if it imposes no constraint. Fails if the operation is
+    /// unsupported.
     fn calls(
         &self,
         operation: &Operation,
@@ -123,13 +119,12 @@ pub(crate) trait Object: Send + Sync {
         calls: &mut Vec<Call<Self::Spec>>,
     ) -> Result<(), String>;
 
-    /// Splits what belongs to one key further, where parts of it can be judged apart. By default
-    /// it is left whole.
+    /// Splits one key's calls into independent partitions. By default there is one.
     fn split(&self, part: Part<Self::Spec>) -> Vec<Part<Self::Spec>> {
         vec![part]
     }
 
-    /// Judges without a search. `None`: can't be told this way.
+    /// Decides without a search, or returns `None` if that is not possible.
     fn monitor(&self, _: &Entries<Self::Spec>) -> Option<Found> {
         None
     }
@@ -139,31 +134,30 @@ pub(crate) trait Object: Send + Sync {
         forward::either(self.initial(), entries, deadline, memory_bytes, certify)
     }
 
-    /// A short proof that calls have no order, where one is seen. Only asked for if they have none.
+    /// A short proof of a violation, if one is found. Only requested for non-linearizable calls.
     fn proof(&self, _entries: &Entries<Self::Spec>) -> Option<Proof> {
         None
     }
 
-    /// What a call might have given instead of what it gave, each with a call that shows its value.
+    /// Alternative results for a call, each with a call that wrote the value.
     fn instead(&self, _entries: &Entries<Self::Spec>, _call: usize) -> Vec<(RetOf<Self>, Option<usize>)> {
         Vec::new()
     }
 
-    /// Whether the search gives up branches for what comes later, so that where it fails is not where
-    /// the first return is that no order explains.
+    /// Whether the search prunes using later events, so that its failure point need not be the first inexplicable
+    /// return.
     fn looks_ahead(&self) -> bool {
         false
     }
 
-    /// Subsets of some calls that have no order only if those have none, the smallest first: what
-    /// remains if all that was over before something that determines the state is left out. At most [`crate::object::CUTS`].
+    /// Subsets of `calls`, smallest first, that are invalid only if `calls` is. Each drops the calls that completed
+    /// before a point where the state is known. At most [`crate::object::CUTS`].
     fn cuts(&self, _entries: &Entries<Self::Spec>, _calls: &[usize]) -> Vec<Vec<usize>> {
         Vec::new()
     }
 
-    /// Calls that must be left out together, or not at all, for what has an order to keep one: a
-    /// class per call, `None` for those that have to stay. By default only passive calls may go,
-    /// each by itself.
+    /// Assigns each call a class whose joint removal preserves linearizability, or `None` if it must stay. By default
+    /// each passive call is its own class.
     fn classes(&self, entries: &Entries<Self::Spec>) -> Vec<Option<u64>> {
         entries.iter().enumerate().map(|(at, entry)| entry.passive.then_some(at as u64)).collect()
     }
@@ -174,7 +168,7 @@ pub(crate) fn early<T, R>(entries: &[Entry<T, R>]) -> usize {
     entries.iter().take_while(|entry| entry.invoked == 0).count()
 }
 
-/// Calls after a past, which was over before them; but what began [early] may have come about before it, or meanwhile.
+/// Prepends a sequential prefix to the calls. [Early](early) calls remain concurrent with the prefix.
 pub(crate) fn after<O: Object>(object: &O, past: &[Op<O>], entries: &Entries<O::Spec>) -> Vec<CallOf<O>> {
     let mut state = object.initial();
     let shift = past.len() as u64 * 2;
@@ -195,5 +189,5 @@ pub(crate) fn after<O: Object>(object: &O, past: &[Op<O>], entries: &Entries<O::
     all
 }
 
-/// How many cuts are tried.
+/// The maximum number of cuts tried.
 pub(crate) const CUTS: usize = 64;

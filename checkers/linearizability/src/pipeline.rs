@@ -104,7 +104,7 @@ impl Answer {
 pub(crate) struct Counterexample {
     pub(crate) sentence: String,
     pub(crate) lines: Vec<String>,
-    /// Its operations, as ascending indices into the history.
+    /// The operations, as ascending indices into the history.
     pub(crate) operations: Vec<usize>,
     pub(crate) orders: Vec<DeadEnd>,
     /// Whether the verifier finds an order for these operations; `None` if it didn't run or finish.
@@ -130,7 +130,7 @@ pub(crate) trait Partitions: Sync {
     fn explain(&self, partition: usize, answer: &Answer, limits: Limits) -> Counterexample;
 }
 
-/// The words in which a checker's reports differ.
+/// The terminology of a checker's reports.
 #[derive(Clone, Copy)]
 pub(crate) enum Wording {
     /// Counts "parts" if there are several, including this many that were found valid earlier.

@@ -1,7 +1,8 @@
-//! Short proofs that calls have no order, for objects of which no call can be left out singly: in a chain
-//! of cas, or of acquires and releases, each needs all before it. What contradicts itself there is often
-//! seen at once all the same: a value that was overwritten before it was read, more acquires than
-//! releases. Mostly a proof only tells a verdict; where calls of unknown outcome make searches long, it gives one.
+//! Short proofs of violations, for histories that shrinking cannot reduce.
+//!
+//! In a chain of CAS or lock operations, each call depends on all earlier ones. The contradiction is often local
+//! nonetheless: a read of an overwritten value, or more acquisitions than releases. A proof usually only explains a
+//! verdict, but it decides one when indeterminate calls make the search expensive.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,11 @@ use crate::models::register::{Register, RegisterRet};
 use crate::search::entry::Entries;
 use crate::search::{Entry, Outcome};
 
-/// Calls that have no order by themselves, and why, in words.
+/// A non-linearizable set of calls and an explanation.
 pub(crate) struct Proof {
     /// The calls, as indices.
     pub(crate) calls: Vec<usize>,
-    /// What is wrong with them: the beginning of a sentence.
+    /// The violation, phrased as the start of a sentence.
     pub(crate) why: String,
 }
 
@@ -30,27 +31,27 @@ impl Proof {
         Proof { calls, why: why.into() }
     }
 
-    /// What a search would come to, by the last return of these calls at the latest.
+    /// The equivalent search outcome: a failure no later than the last return of these calls.
     pub(crate) fn outcome<O, R>(&self, entries: &[Entry<O, R>]) -> Option<Outcome> {
         let ends = self.calls.iter().filter_map(|at| Some((entries[*at].returned.as_ref()?.0, *at)));
         ends.max().map(|(_, stuck)| Outcome::NotLinearizable { stuck })
     }
 }
 
-/// In longer histories of locks not every call is tried as a proof's beginning: that takes quadratic time.
+/// Longer lock histories do not try every call as a proof's start, which takes quadratic time.
 const LONGEST: usize = 4_000;
 
-/// So many calls before the first that is wrong, counted from the start, are looked at for a shorter proof.
+/// The number of calls before the first failure that are searched for a shorter proof.
 const NEAR: usize = 96;
 
-/// No more calls than this are a short proof.
+/// The maximum number of calls in a short proof.
 const SHORT: usize = 12;
 
 /// After everything else.
 const NEVER: u64 = u64::MAX;
 
-/// Of a register: a read of what nobody wrote, or of what had been replaced; more cas than the value that
-/// they found was ever there. The one that is over first. O(n log n).
+/// Finds the earliest register violation of these kinds: a read of an unwritten or overwritten value, or more
+/// successful CAS operations from a value than writes of it. O(n log n).
 pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let sets = |at: usize| match (&entries[at].op, &entries[at].returned) {
@@ -83,7 +84,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
     }
     changes.sort_unstable();
     looks.sort_unstable();
-    // Of the changes that were over by a moment, the two that began last and set different values.
+    // For each prefix of completed updates: the two invoked last that set different values.
     let mut latest: Vec<[Option<(u64, usize, u32)>; 2]> = Vec::with_capacity(changes.len());
     for (_, at, value) in &changes {
         let this = Some((entries[*at].invoked, *at, *value));
@@ -144,12 +145,11 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<Proof> {
     stale.into_iter().chain(twice).min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
 }
 
-/// What a call of a larger object is to one register in it.
+/// The projection of a call onto one register of a larger object.
 pub(crate) type View = Entry<RegisterOp<u32>, RegisterRet<u32>>;
 
-/// Of an object that is registers side by side, which may be used together: what one of them shows by itself. Calls of the whole
-/// that have an order have one for each register. `views` are the registers that a call touches, and how. The first proof
-/// that is complete counts.
+/// Finds the earliest proof on any single register of a composite object. A linearization of the object projects to one
+/// of each register. `views` projects a call onto the registers that it accesses.
 pub(crate) fn side_by_side<'e, O: 'e, R: 'e>(
     entries: &'e [Entry<O, R>],
     views: impl Fn(&'e Entry<O, R>) -> Vec<(u32, View)>,
@@ -170,14 +170,14 @@ pub(crate) fn side_by_side<'e, O: 'e, R: 'e>(
     proofs.min_by_key(|(over, proof)| (*over, proof.calls.len())).map(|(_, proof)| proof)
 }
 
-/// Of a lock that anyone may release: between two moments it was taken at least two times more often than
-/// it can have been released, or released more often than it can have been taken.
+/// Finds an interval in which an unowned lock's definite acquisitions exceed its possible releases by at least two, or
+/// vice versa.
 pub(crate) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let takes = |at: usize| matches!(entries[at].op, LockOp::Acquire(_));
     let moments = moments(entries);
     let since = |from: u64| {
-        // [releases, acquires]: those that surely took effect since, and those that may have.
+        // [releases, acquires] that definitely and that possibly took effect since `from`.
         let (mut sure, mut may) = ([0i64; 2], [0i64; 2]);
         for at in (0..entries.len()).filter(|at| entries[*at].invoked < from && end(*at) >= from) {
             may[usize::from(takes(at))] += 1;
@@ -192,7 +192,7 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
                 continue;
             }
             let (taken, given) = (sure[1] - may[0], sure[0] - may[1]);
-            // At first it is free, so that nothing can be given back.
+            // The lock starts free, so one excess release suffices.
             let least_given = if from == 0 { 1 } else { 2 };
             if taken >= 2 || given >= least_given {
                 let size = (sure[usize::from(taken >= 2)] + may[usize::from(taken < 2)]) as usize;
@@ -225,7 +225,7 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<Proof> {
     Some(Proof::new(calls, why))
 }
 
-/// Of a counter: a read beyond what can have been added since it began, or since an earlier read. O(n log n).
+/// Finds a counter read outside the range reachable from the start or from an earlier read. O(n log n).
 pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
     let end = |at: usize| entries[at].returned.as_ref().map_or(NEVER, |(end, _)| *end);
     let count = |at: usize| match &entries[at].returned {
@@ -283,9 +283,9 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<Proof> {
     whole.into_iter().chain(shorter).min_by_key(|proof| proof.calls.len())
 }
 
-/// The first read to return that is beyond what can have been added since the start.
+/// The first read to return a count outside the range reachable from the start.
 fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
-    // Sums of what is added and of what is taken away: by calls that have begun, and by those that are over.
+    // Sums of [increments, decrements] over invoked calls and over completed calls.
     let (mut begun, mut over) = ([0i128; 2], [0i128; 2]);
     let mut sure_at_call = BTreeMap::new();
     for (_, returns, at) in moments(entries) {
@@ -304,7 +304,7 @@ fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
     None
 }
 
-/// All invocations and returns, in order: when, whether it is a return, and of which call.
+/// All invocations and returns in order, as (time, is return, call index).
 fn moments<O, R>(entries: &[Entry<O, R>]) -> Vec<(u64, bool, usize)> {
     let mut moments = Vec::with_capacity(entries.len() * 2);
     for (at, entry) in entries.iter().enumerate() {

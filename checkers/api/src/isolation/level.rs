@@ -1,10 +1,9 @@
-//! Isolation levels, and which of them follow from which.
+//! Isolation levels and their names.
 //!
-//! Names and phenomena are Adya's (*Weak Consistency*, PhD thesis, MIT 1999, chapters 3 and 4), where
-//! he has them; the others are cited at each level. Three things may be asked of an order of
-//! transactions: nothing, that each session sees its own transactions in order (`strong-session-…`,
-//! Daudjee and Salem, *Lazy database replication with ordering guarantees*, ICDE 2004), and that who
-//! begins after another's end comes after it (`strong-…`, `strict-serializable`).
+//! Names and phenomena follow Adya (*Weak Consistency*, PhD thesis, MIT 1999, chapters 3 and 4) unless a level cites
+//! another source. A level may leave the transaction order unconstrained, require session order (`strong-session-…`;
+//! Daudjee and Salem, *Lazy database replication with ordering guarantees*, ICDE 2004), or require real-time order
+//! (`strong-…`, `strict-serializable`).
 
 use std::fmt;
 
@@ -18,29 +17,28 @@ pub enum Level {
     ReadUncommitted,
     /// PL-2: only committed, final values are read, and information flows one way (no G1).
     ReadCommitted,
-    /// PL-CS: and no update of one key is lost. Histories don't show cursors: whoever reads a key
-    /// and then writes it is taken to have held one.
+    /// PL-CS: read committed without lost updates. Histories do not record cursors, so a transaction that reads and
+    /// then writes a key is assumed to hold one.
     CursorStability,
-    /// Who saw something of a transaction sees all of it from then on (Bailis et al., *Highly
+    /// After observing one write of a transaction, a reader observes all of its writes (Bailis et al., *Highly
     /// Available Transactions*, VLDB 2014, §5.1.2).
     MonotonicAtomicView,
-    /// Who sees something of a transaction sees all of it: no fractured reads (Bailis et al.,
-    /// *Scalable Atomic Visibility with RAMP Transactions*, SIGMOD 2014).
+    /// A reader observes all or none of a transaction's writes: no fractured reads (Bailis et al., *Scalable Atomic
+    /// Visibility with RAMP Transactions*, SIGMOD 2014).
     ReadAtomic,
-    /// PL-2+: whoever depends on a transaction misses nothing of it (no G-single).
+    /// PL-2+: a transaction observes all effects of the transactions it depends on (no G-single).
     ConsistentView,
-    /// PL-SI: reads come from one snapshot, and of two that write the same key one sees the other
-    /// (Cerone and Gotsman, *Analysing Snapshot Isolation*, PODC 2016, theorem 10).
+    /// PL-SI: reads come from one snapshot, and concurrent transactions never write the same key (Cerone and Gotsman,
+    /// *Analysing Snapshot Isolation*, PODC 2016, theorem 10).
     SnapshotIsolation,
-    /// PL-3: as if one transaction ran after the other. As transactions here have no predicates,
-    /// repeatable read (PL-2.99) is the same.
+    /// PL-3: equivalent to a serial execution. Histories have no predicates, so this equals repeatable read (PL-2.99).
     Serializable,
     /// [`Level::MonotonicAtomicView`] with sessions: what Biswas and Enea (*On the complexity of checking
     /// transactional consistency*, OOPSLA 2019), Plume and AWDIT call read committed.
     SessionMonotonicAtomicView,
-    /// [`Level::ReadAtomic`] with sessions: what those call read atomic.
+    /// [`Level::ReadAtomic`] with sessions. Biswas and Enea, Plume and AWDIT call this read atomic.
     SessionReadAtomic,
-    /// Who sees a transaction sees all that it could have seen (Biswas and Enea, §2.2).
+    /// Observing a transaction implies observing its causal predecessors (Biswas and Enea, §2.2).
     Causal,
     /// [`Level::ConsistentView`] with sessions (Cerone, Bernardi and Gotsman, *A framework for
     /// transactional consistency models with atomic visibility*, CONCUR 2015). Elle's `parallel-snapshot-isolation` has
@@ -52,23 +50,23 @@ pub enum Level {
     SessionSerializable,
     /// Snapshots are no older than the transaction that reads them.
     StrongSnapshotIsolation,
-    /// Serializable in an order that real time agrees with.
+    /// Serializable in an order consistent with real time.
     StrictSerializable,
 }
 
-/// What may be asked of the order of transactions, beside what they saw of each other.
+/// An ordering constraint on transactions, in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Order {
-    /// Nothing.
+    /// No constraint.
     Free,
-    /// Sessions.
+    /// Session order.
     Session,
-    /// Real time, which sessions are part of.
+    /// Real-time order, which includes session order.
     RealTime,
 }
 
 impl Level {
-    /// Every level: a weaker one never stands after one that it follows from.
+    /// All levels. Each level precedes the levels that imply it.
     pub const ALL: [Level; 16] = [
         ReadUncommitted,
         ReadCommitted,
@@ -88,7 +86,7 @@ impl Level {
         StrictSerializable,
     ];
 
-    /// Its name.
+    /// The canonical name.
     pub const fn name(self) -> &'static str {
         match self {
             ReadUncommitted => "read-uncommitted",
@@ -110,10 +108,11 @@ impl Level {
         }
     }
 
-    /// The level of a name, of a short name (`si`, `rc`, …), or of another name that people use for it, as
-    /// they type it: `:snapshot-isolation`, `READ COMMITTED`, `repeatable_read`.
+    /// Parses a canonical name, an abbreviation (`si`, `rc`, …) or a common spelling such as `:snapshot-isolation`,
+    /// `READ COMMITTED` or `repeatable_read`.
     ///
-    /// A model of Elle that is no [`Level`] gives the level that Elle checks for it. [`super::Levels::named`] knows them all.
+    /// An Elle model that is not a [`Level`] maps to the level that Elle checks for it. [`super::Levels::named`]
+    /// accepts all Elle models.
     pub fn named(name: &str) -> Option<Level> {
         let name = normalize(name);
         Some(match name.as_str() {
@@ -139,7 +138,7 @@ impl Level {
         })
     }
 
-    /// What it promises, in words.
+    /// A one-line description of the guarantee.
     pub const fn about(self) -> &'static str {
         match self {
             ReadUncommitted => "writes of different transactions are not interleaved",
@@ -161,7 +160,7 @@ impl Level {
         }
     }
 
-    /// The order that it asks for.
+    /// The level's ordering constraint.
     pub const fn order(self) -> Order {
         match self {
             SessionMonotonicAtomicView
@@ -175,7 +174,7 @@ impl Level {
         }
     }
 
-    /// Its place among [`Level::ALL`].
+    /// The index in [`Level::ALL`].
     pub fn rank(self) -> usize {
         Level::ALL.into_iter().position(|level| level == self).unwrap_or(0)
     }

@@ -5,7 +5,7 @@ use super::level::{Order, normalize};
 use super::rules::{Anomalies, AnomalyName, KeyOrder, MODELS, Rules, with_special_cases};
 
 impl Level {
-    /// The levels that follow from it directly.
+    /// The levels that this level directly implies.
     fn implies_directly(self) -> &'static [Level] {
         match self {
             ReadUncommitted => &[],
@@ -26,13 +26,13 @@ impl Level {
         }
     }
 
-    /// Every level that follows from it, itself included.
+    /// All levels that this level implies, including itself.
     pub fn implied(self) -> Levels {
         let below = self.implies_directly().iter().map(|level| level.implied());
         below.fold(Levels::of(self), Levels::or)
     }
 
-    /// Every level that it follows from, itself included: all that are violated if it is.
+    /// All levels that imply this level, including itself. Violating this level violates all of them.
     pub fn implying(self) -> Levels {
         let above = Level::ALL.into_iter().filter(|level| level.implied().has(self));
         above.fold(Levels::default(), |all, level| all.or(Levels::of(level)))
@@ -57,12 +57,12 @@ impl Levels {
     /// Every level.
     pub const ALL: Levels = Levels { bits: (1 << Level::ALL.len()) - 1, rules: Rules::NONE };
 
-    /// Just one.
+    /// The set containing only `level`.
     pub const fn of(level: Level) -> Levels {
         Levels { bits: 1 << level as u8, rules: Rules::NONE }
     }
 
-    /// No level, and these rules.
+    /// A request with rules but no levels.
     pub(crate) const fn only(rules: Rules) -> Levels {
         Levels { bits: 0, rules }
     }
@@ -77,27 +77,27 @@ impl Levels {
         self.bits == 0 && self.rules.is_empty()
     }
 
-    /// Whether a level is in it.
+    /// Whether the set contains `level`.
     pub const fn has(self, level: Level) -> bool {
         self.bits & (1 << level as u8) != 0
     }
 
-    /// Those of both.
+    /// The union.
     pub const fn or(self, other: Levels) -> Levels {
         Levels { bits: self.bits | other.bits, rules: self.rules.or(other.rules) }
     }
 
-    /// Its levels.
+    /// Iterates over the levels.
     pub fn iter(self) -> impl Iterator<Item = Level> {
         Level::ALL.into_iter().filter(move |level| self.has(*level))
     }
 
-    /// Its levels that no other of it implies.
+    /// The members that no other member implies.
     pub fn strongest(self) -> Vec<Level> {
         self.iter().filter(|level| !self.iter().any(|other| other != *level && other.implied().has(*level))).collect()
     }
 
-    /// Its levels that imply no other of it.
+    /// The members that imply no other member.
     pub fn weakest(self) -> Vec<Level> {
         self.iter().filter(|level| !self.iter().any(|other| other != *level && level.implied().has(other))).collect()
     }

@@ -24,5 +24,5 @@ const LEVELS: [(&str, &str); Level::ALL.len() + 1] = {
     levels
 };
 
-/// Which level is promised; the strongest unless said.
+/// The scenario option for the guaranteed level. Defaults to the strongest.
 pub const ISOLATION: Opt = Opt::choice("isolation", &LEVELS, "The isolation level that transactions must keep.");

@@ -6,30 +6,29 @@ use super::level::{Level, Order};
 /// A kind of anomaly. Names are Adya's and Elle's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phenomenon {
-    /// A value was read that nobody wrote.
+    /// A read returned a value that was never written.
     GarbageRead,
-    /// A list holds an element twice that was appended once.
+    /// A list contains duplicates of an element that was appended once.
     DuplicateElements,
-    /// A list was read in an order that another read of it, or who appended to it, contradicts: somebody saw
-    /// what was undone later.
+    /// The order of a list contradicts another read or an appending transaction, so an observed state was later undone.
     IncompatibleOrder,
-    /// A transaction read a key that it had written, and didn't find what it wrote.
+    /// A transaction did not read its own write.
     Internal,
     /// A committed transaction read what an aborted one wrote.
     G1a,
-    /// What an aborted transaction wrote was built upon by a committed one.
+    /// A committed transaction updated a version written by an aborted one.
     DirtyUpdate,
-    /// A transaction read what another one wrote and then wrote over.
+    /// A transaction read another transaction's intermediate write.
     G1b,
     /// Two transactions read the same version of a key, and both wrote the key.
     LostUpdate,
     /// A transaction read a key twice and found different versions.
     NonRepeatableRead,
-    /// A transaction saw something of another, and afterwards what was there before it.
+    /// A transaction observed another's write, and later a version that predates that writer.
     NonMonotonicView,
-    /// A transaction saw something of another, and also what was there before it.
+    /// A transaction observed only some of another transaction's writes.
     FracturedRead,
-    /// A transaction saw one, but not what that one could have seen.
+    /// A transaction observed another, but missed one of its causal predecessors.
     CausalityViolation,
     /// A cycle of write dependencies.
     G0,
@@ -41,12 +40,12 @@ pub enum Phenomenon {
     GNonadjacent,
     /// A cycle with anti-dependencies in a row, as in a write skew.
     G2Item,
-    /// Whatever the order of the writes, some transaction missed something of one that it depends on.
+    /// Under every version order, some transaction misses a write of a transaction that it depends on.
     NoVersionOrder,
-    /// No order of the writes, and so no cycle either: whatever the order, some transaction can't have read
-    /// from a snapshot.
+    /// No version order lets every transaction read from a snapshot. The order is unknown, so there is no single cycle
+    /// to report.
     NoSnapshots,
-    /// The same of transactions that run one after the other.
+    /// No version order permits a serial execution.
     NoSerialOrder,
 }
 
@@ -75,7 +74,7 @@ impl Phenomenon {
         NoSerialOrder,
     ];
 
-    /// Its name.
+    /// The canonical name.
     pub const fn name(self) -> &'static str {
         match self {
             GarbageRead => "garbage-read",
@@ -101,7 +100,7 @@ impl Phenomenon {
         }
     }
 
-    /// What it is, in words.
+    /// A one-line description.
     pub const fn about(self) -> &'static str {
         match self {
             GarbageRead => "a value was read that nobody wrote",
@@ -127,7 +126,7 @@ impl Phenomenon {
         }
     }
 
-    /// The weakest level that rules it out, where nothing is asked of the order of transactions.
+    /// The weakest level that prohibits the phenomenon without an ordering constraint.
     const fn rules_out(self) -> Level {
         match self {
             GarbageRead | DuplicateElements | G0 => Level::ReadUncommitted,
@@ -142,7 +141,7 @@ impl Phenomenon {
         }
     }
 
-    /// The weakest level of all that rules it out, if it needs this order.
+    /// The weakest level that prohibits the phenomenon when it depends on `order`.
     pub const fn level(self, order: Order) -> Level {
         match (order, self.rules_out()) {
             (Order::Free, level) => level,

@@ -107,7 +107,7 @@ pub(super) fn with_special_cases(phenomena: &[Phenomenon], order: Order) -> Anom
 /// A consistency model of Elle that is not a [`Level`] of the same name.
 #[derive(Debug)]
 pub struct Model {
-    /// Its name, then its aliases.
+    /// The canonical name, followed by aliases.
     pub names: &'static [&'static str],
     /// The levels that are checked for the model.
     pub levels: &'static [Level],
@@ -208,11 +208,11 @@ impl Rules {
     }
 }
 
-/// A promise of the database about each single register. Each variant includes the ones before it.
+/// The database's per-register ordering guarantee. Each variant includes the previous ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum KeyOrder {
-    /// No promise.
+    /// No guarantee.
     #[default]
     Unknown,
     /// A transaction's write is later than the versions of that key that it read before.

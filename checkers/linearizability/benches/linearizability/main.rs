@@ -1,10 +1,9 @@
-//! How long the linearizability engine takes, and how much memory, on generated histories of
-//! registers. `cargo bench -p duress-linearizability`; a word as argument chooses rows.
+//! Measures the engine's time and memory on generated register histories. Run `cargo bench -p duress-linearizability`;
+//! an argument filters the rows.
 //!
-//! Times are of checking a history that is in memory, the best of ten: on a clock, and of all
-//! processors together, which says more on a busy machine. Memory is the most that was allocated
-//! meanwhile, the history apart. Beside it, the time that reading the same history takes, from
-//! this project's JSON lines in memory (not for the longest).
+//! Times are the best of ten checks of an in-memory history, as wall time and as total CPU time, which is more reliable
+//! on a busy machine. Memory is the peak allocation, excluding the history. For comparison, all but the longest history
+//! also report the time to parse them from in-memory JSON Lines.
 
 mod rows;
 
@@ -32,13 +31,13 @@ static PEAK: AtomicUsize = AtomicUsize::new(0);
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         PEAK.fetch_max(NOW.fetch_add(layout.size(), Relaxed) + layout.size(), Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         NOW.fetch_sub(layout.size(), Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
@@ -86,7 +85,7 @@ fn on_processor() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every process has this clock").into()
 }
 
-/// How long it takes to read a history, and to pair its events.
+/// The time to parse a history and pair its events.
 fn parse(history: &History) -> Option<Duration> {
     if history.operations.len() > 1_000_000 {
         return None;
@@ -96,14 +95,14 @@ fn parse(history: &History) -> Option<Duration> {
         jsonl::write(&event, &mut text).expect("memory can be written to");
     }
     let start = Instant::now();
-    let stored = jsonl::read(text.as_slice()).expect("what was written can be read");
-    let operations = duress_core::history::operations(&stored.events).expect("what was generated is well-formed");
+    let stored = jsonl::read(text.as_slice()).expect("the history round-trips");
+    let operations = duress_core::history::operations(&stored.events).expect("generated histories are well-formed");
     let time = start.elapsed();
     assert_eq!(operations.len(), history.operations.len());
     Some(time)
 }
 
-/// The history as events; every operation is of a process of its own.
+/// Converts the history to events, with one process per operation.
 fn events(history: &History) -> Vec<Event> {
     let mut places: Vec<(u32, usize)> = Vec::new();
     for (n, operation) in history.operations.iter().enumerate() {

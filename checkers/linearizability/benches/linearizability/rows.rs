@@ -2,7 +2,7 @@
 
 use duress_synth::{Anomaly, Options};
 
-/// Names, and what is generated (from seed 1).
+/// Benchmark names and generator options. All use seed 1.
 pub(crate) fn all() -> Vec<(&'static str, Options)> {
     let base = Options::default();
     let wide = Options { operations: 1_000_000, clients: 50, keys: 1000, ..base.clone() };

@@ -11,22 +11,22 @@ use crate::object::{Call, NOBODY, Object, Part, after, early};
 use crate::pipeline::KeyIndex;
 use crate::search::{Entry, SequentialSpec};
 
-/// A history as parts.
+/// A history decoded into partitions.
 pub(crate) struct Read<S: SequentialSpec> {
     pub(crate) parts: Vec<Part<S>>,
-    /// How many operations tell nothing.
+    /// The number of operations that impose no constraint.
     pub(crate) silent: usize,
     /// The reads of single registers inside larger operations.
     pub(crate) inner_reads: Reads,
 }
 
-/// Reads a history. An error is the place of the first operation without a meaning, and why.
+/// Decodes a history. The error holds the location of the first unsupported operation and the reason.
 pub(crate) fn read<O: Object>(
     object: &O,
     history: &Run<'_>,
     initial: &Initial,
 ) -> Result<Read<O::Spec>, (String, String)> {
-    // What began before an excerpt did so at zero, and everything else later.
+    // Operations that began before an excerpt get time zero; all others are later.
     let before = history.before.len() as u64;
     let moment = |index: u64| index.saturating_add(1).saturating_sub(before);
     let mut values = Values::new(history.conventions);
@@ -52,7 +52,7 @@ pub(crate) fn read<O: Object>(
             keys.partition(key, &mut whole, || Part { key: key.cloned(), entries: Vec::new(), sources: Vec::new() });
         let invoked = moment(operation.invoked.index);
         for Call { op, ret, passive } in calls.drain(..) {
-            // Who looked may have done so before the excerpt.
+            // A read-only call may have taken effect before the excerpt.
             if passive && invoked == 0 {
                 continue;
             }
@@ -74,12 +74,12 @@ pub(crate) fn read<O: Object>(
     })
 }
 
-/// Names of objects that stand in values, where they may as well name who asks.
+/// Tracks object names given as operation values, which could also be client names.
 #[derive(Default)]
 struct Names<'h> {
     named: Option<&'h Operation>,
     nameless: Option<&'h Operation>,
-    /// The first name that each process uses, and whether one uses another too.
+    /// The first name used by each process. `several` is set if any process uses another.
     users: BTreeMap<Process, &'h Value>,
     several: bool,
 }
@@ -96,7 +96,7 @@ impl<'h> Names<'h> {
         }
     }
 
-    /// An error is the place of an operation of which it isn't clear what it is on, and why.
+    /// Fails with a location and a reason if an operation's object is ambiguous.
     fn are_clear(&self) -> Result<(), (String, String)> {
         let Some(named) = self.named else { return Ok(()) };
         if let Some(nameless) = self.nameless {
@@ -111,7 +111,7 @@ impl<'h> Names<'h> {
     }
 }
 
-/// Puts what brings an object to its given state before everything else.
+/// Prepends calls that establish the given initial state.
 fn begin<O: Object>(
     object: &O,
     part: &mut Part<O::Spec>,

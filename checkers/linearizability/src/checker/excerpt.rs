@@ -1,5 +1,5 @@
-//! Excerpts of longer histories. What they can't show are operations of others that were in progress when they began:
-//! those may have come about at any time since. What has no order without such is no finding, but a doubt.
+//! Checks excerpts of longer histories. An excerpt may omit operations that were in progress at its start and took
+//! effect later. A violation that such operations could explain is reported as unknown.
 
 use duress_checker_api::excerpt::doubt;
 use duress_checker_api::operation::saw;
@@ -12,22 +12,22 @@ use crate::pipeline::Answer;
 use crate::search::entry::Entries;
 use crate::search::{Entry, Outcome};
 
-/// More unseen operations than this are not counted.
+/// The maximum number of unseen operations to count.
 const MOST: usize = 12;
 
 impl<O: Object> Linearizable<O> {
-    /// Judges the calls of one part, of which some may have begun before an excerpt.
+    /// Checks one partition, some of whose calls may have begun before the excerpt.
     pub(super) fn answer_excerpt(&self, entries: &Entries<O::Spec>, how: &How) -> (Answer, bool) {
         let (answer, monitored) = self.answer_any(entries, how);
         let early = early(entries);
         if early == 0 || !matches!(answer, Answer::Invalid { .. }) {
             return (answer, monitored);
         }
-        // They may have come about before it, too.
+        // The early calls may all have taken effect before the excerpt.
         if let (valid @ (Answer::Valid | Answer::Uncertified), monitored) = self.answer_any(&entries[early..], how) {
             return (valid, monitored);
         }
-        // Or some of them. Where others can explain all there is, that is said anyway.
+        // Or only some did. Models that unseen operations can always explain are downgraded later anyway.
         let mut perhaps = entries.to_vec();
         perhaps[..early].iter_mut().for_each(|entry| entry.returned = None);
         match self.0.is_open() || !matches!(self.answer_any(&perhaps, how).0, Answer::Valid | Answer::Uncertified) {
@@ -36,7 +36,7 @@ impl<O: Object> Linearizable<O> {
         }
     }
 
-    /// The report on parts that have no order by themselves.
+    /// Downgrades the report on partitions that are not linearizable without unseen operations.
     pub(super) fn doubt<'p>(
         &self,
         history: &Run<'_>,
@@ -64,8 +64,8 @@ impl<O: Object> Linearizable<O> {
         doubt(report, &format!("{} of {}", text::count(found.len(), what), text::list(&values, MOST)))
     }
 
-    /// The calls that take an operation which nobody sees, each its own, for all to have an order; and what those are called.
-    /// If there are more than `most`, one more. `None` if that can't be told.
+    /// Returns the kind of unseen operation needed for a linearization, and the calls that each need one. Stops at
+    /// `limit + 1` calls. Returns `None` if undecided.
     fn unseen(&self, part: &Part<O::Spec>, how: &How, most: usize) -> Option<(&'static str, Vec<usize>)> {
         let mut calls = Vec::new();
         let mut entries = part.entries.clone();
@@ -83,7 +83,8 @@ impl<O: Object> Linearizable<O> {
         Some((name, calls))
     }
 
-    /// The call up to which there is an order at best, after any past; none if there is one of all. `None`: can't be told.
+    /// The furthest blocking call over all candidate prefixes. Returns `Some(None)` if the calls are linearizable and
+    /// `None` if undecided.
     fn stuck(&self, entries: &Entries<O::Spec>, how: &How) -> Option<Option<usize>> {
         let pasts = if how.unknown { self.0.pasts(entries)? } else { vec![Vec::new()] };
         let first = early(entries);

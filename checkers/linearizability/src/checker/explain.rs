@@ -8,7 +8,7 @@ use duress_core::history::{Function, Operation, Outcome as Ended, Value};
 
 use super::shrink::{Core, LIMIT, LISTED, operations};
 
-/// A core as one sentence and a list of operations, with the lines of the input.
+/// Renders a counterexample as a summary and a list of operations with their input lines.
 pub(super) fn tell(
     history: &Run<'_>,
     key: &Option<Value>,
@@ -36,7 +36,7 @@ pub(super) fn tell(
         (None, None) => format!("No order of {n}{on} explains every result."),
     };
     let mut lines = Vec::new();
-    // Where something was counted the sentence says it all, and takes all of them.
+    // A counting argument involves all operations, and the summary fully describes it.
     let counted = core.rule.is_some() && of_core.len() > LISTED;
     let skipped = if counted { of_core.len() } else { of_core.len().saturating_sub(LISTED) };
     let note = match core.minimal {
@@ -73,12 +73,12 @@ pub(super) fn tell(
     (sentence, lines)
 }
 
-/// Failed operations that would have set what some operation saw, where no other did.
+/// Failed operations that are the only possible source of an observed value.
 fn tried(history: &Run<'_>, key: &Option<Value>, of_core: &[usize]) -> Vec<usize> {
     let mut seen: BTreeSet<&Value> = BTreeSet::new();
     for operation in of_core.iter().map(|at| &history.operations[*at]) {
         match &operation.result {
-            // An offset is no element.
+            // An append returns an offset, not an element.
             Some(_) if operation.op.f == Function::Append => {}
             Some(result) if *result != operation.op.value && !result.is_nil() => {
                 seen.insert(result);
@@ -99,7 +99,7 @@ fn tried(history: &Run<'_>, key: &Option<Value>, of_core: &[usize]) -> Vec<usize
     failed.map(|(at, _)| at).take(3).collect()
 }
 
-/// A rule that says that nobody did something, where somebody tried.
+/// Rewords a "never written" rule for a value whose write failed.
 fn failed(rule: &str) -> String {
     let words = [
         ("that nobody added", "whose add had failed"),
@@ -109,10 +109,10 @@ fn failed(rule: &str) -> String {
     words.iter().fold(rule.to_string(), |rule, (nobody, failed)| rule.replace(nobody, failed))
 }
 
-/// How many characters of a value are shown.
+/// The maximum number of characters shown per value.
 const SHOWN: usize = 60;
 
-/// A value as it is written, its middle left out if it is long.
+/// Formats a value, eliding the middle if it is long.
 fn short(value: &Value) -> String {
     let whole = value.to_string();
     let length = whole.chars().count();
@@ -135,7 +135,7 @@ pub(super) fn what(operation: &Operation) -> String {
     format!("the {}{asked} of process {}{gave}", operation.op.f, operation.process.0)
 }
 
-/// "lines 3-7: process 2: enqueue 5 -> ok"; of a run of ours with hosts and times instead of lines.
+/// Formats "lines 3-7: process 2: enqueue 5 -> ok". Duress runs show hosts and times instead of lines.
 fn line(operation: &Operation) -> String {
     let lines = text::place(operation).unwrap_or_else(|| operation.place().replace(" to ", "-"));
     let key = operation.op.key.as_ref().map_or(String::new(), |key| format!(" {key}"));

@@ -15,17 +15,17 @@ use self::decode::read;
 use crate::initial::begun;
 use crate::object::Object;
 
-/// How to judge the calls of a part.
+/// Options for checking one partition.
 #[derive(Clone, Copy)]
 pub(crate) struct How {
-    /// Nobody knows how the object was at first.
+    /// Whether the initial state is unknown.
     pub(crate) unknown: bool,
     pub(crate) deadline: Deadline,
     pub(crate) memory: usize,
     pub(crate) certify: bool,
 }
 
-/// Judges whether histories of an object are linearizable.
+/// Checks the linearizability of an object's histories.
 pub(crate) struct Linearizable<O>(pub O);
 
 impl<O: Object + Copy + 'static> Judge for Linearizable<O> {

@@ -13,7 +13,7 @@ use crate::proofs::Proof;
 use crate::search::entry::{Entries, Found};
 use crate::search::{Outcome, certify, dead_ends};
 
-/// The most values that are tried as alternatives to an impossible result.
+/// The maximum number of alternatives tried for an impossible result.
 const INSTEAD: usize = 12;
 
 /// A history as the calls of an object.
@@ -161,7 +161,7 @@ impl<O: Object> Linearizable<O> {
         (answer, monitored)
     }
 
-    /// The orders that there could be of a core's calls.
+    /// The attempted linearizations of a counterexample's calls.
     fn orders(&self, part: &Part<O::Spec>, core: &Core) -> Vec<DeadEnd> {
         let entries: Vec<_> = core.calls.iter().map(|at| part.entries[*at].clone()).collect();
         let source = |at: usize| Some(part.sources[core.calls[at]]).filter(|of| *of != NOBODY).map(|of| of as usize);

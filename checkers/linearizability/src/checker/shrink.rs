@@ -1,12 +1,11 @@
-//! What is left of an invalid history when everything is taken away that isn't needed for it to
-//! be invalid.
+//! Shrinks an invalid history to a small counterexample.
 //!
-//! Only what keeps validity may be taken away: what was invoked after the return at which every
-//! order failed, and classes of calls without which a valid history of the object stays valid
-//! ([`crate::object::Object::classes`]). So what is left has no order whatever the rest did.
+//! Only removals that preserve validity are allowed: calls invoked after the return at which every order failed, and
+//! the classes of [`crate::object::Object::classes`]. The remaining calls are therefore non-linearizable regardless of
+//! the removed ones.
 //!
-//! What was in progress at that return may owe its result to a call that came later and is gone. So only a failure up to
-//! that return, the horizon, counts.
+//! A call in progress at that return may owe its result to a later, removed call. Only failures up to that return, the
+//! horizon, count.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +15,13 @@ use duress_checker_api::Deadline;
 use super::subject::{Attempt, Interval, Subject, Violation};
 use crate::object::NOBODY;
 
-/// How long taking away may last.
+/// The time limit for shrinking.
 pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
-/// A core of more calls than this is looked at for one that is recent.
+/// A larger counterexample is searched for a failing suffix.
 const FEW: usize = 12;
 
-/// How many operations are listed.
+/// The maximum number of operations listed.
 pub(super) const LISTED: usize = 24;
 
 /// Calls that can't be ordered.
@@ -31,14 +30,13 @@ pub(crate) struct Core {
     pub(crate) calls: Vec<usize>,
     /// The call at whose return every order fails.
     pub(crate) blocking: Option<usize>,
-    /// The rule that they break, if there is a short one.
+    /// The violated rule, if there is a concise one.
     pub(crate) rule: Option<String>,
-    /// Whether no class of calls can be taken away any more; otherwise there was no time left.
+    /// Whether no further class can be removed. False if shrinking timed out.
     pub(crate) minimal: bool,
 }
 
-/// Reduces a part that has no order: from all of its calls, or from those that are known to have
-/// none.
+/// Shrinks a non-linearizable partition, starting from all its calls or from a known counterexample.
 pub(crate) fn of(subject: &dyn Subject, mut from: Core, deadline: Deadline, memory: usize, unknown: bool) -> Core {
     let entries = &subject.intervals()[..];
     let limit = || Deadline::after(LIMIT.min(deadline.remaining()));
@@ -61,8 +59,8 @@ pub(crate) fn of(subject: &dyn Subject, mut from: Core, deadline: Deadline, memo
     recent.unwrap_or(core)
 }
 
-/// The last calls of a core, if they have no order whatever was before. What was over by then matters only by what it
-/// left behind; what was in progress may have come about before, then or never.
+/// Finds a suffix that fails from every initial state. Earlier completed calls matter only through that state; calls in
+/// progress become indeterminate.
 fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
     let entries = whole.entries;
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
@@ -92,7 +90,7 @@ fn recent(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
     None
 }
 
-/// Takes away what isn't needed.
+/// Removes unnecessary calls.
 fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
     let Reduction { subject, entries, limit, .. } = *reduction;
     if limit.passed() {
@@ -111,7 +109,7 @@ fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
             groups.entry(class).or_default().push(*at);
         }
     }
-    // The latest are kept longest: what fails, fails by what is near.
+    // Remove the oldest groups first: a failure usually depends on nearby calls.
     let mut groups: Vec<Vec<usize>> = groups.into_values().collect();
     groups.sort_by_key(|group| group.first().copied());
     let mut chunk = groups.len();
@@ -134,19 +132,19 @@ fn reduced(reduction: &Reduction<'_>, mut core: Core) -> Core {
         }
         chunk /= 2;
     }
-    // Of the classes that are left, what only looks can go by itself.
+    // Read-only calls in the remaining classes can be removed individually.
     for at in core.calls.clone().into_iter().filter(|at| entries[*at].passive).take(LISTED) {
         core = reduction.fails(without(&core.calls, vec![at])).unwrap_or(core);
     }
     core
 }
 
-/// When a call returned; after everything else if it didn't.
+/// A call's return time, or `u64::MAX` if it is indeterminate.
 fn end(entry: &Interval) -> u64 {
     entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end)
 }
 
-/// Whether a call has a bearing on orders up to a moment: it has returned, or may have changed something.
+/// Whether a call constrains orders up to `moment`: it has returned or may have changed the state.
 fn matters_by(entry: &Interval, moment: u64) -> bool {
     entry.invoked < moment && (!entry.passive || end(entry) <= moment)
 }
@@ -161,22 +159,22 @@ struct Reduction<'o> {
     entries: &'o [Interval],
     limit: Deadline,
     memory: usize,
-    /// Only what breaks a rule counts: the calls to start from are too few to be searched.
+    /// Only a monitor may refute the calls, because the starting subset is too incomplete to search.
     by_rule: bool,
-    /// Nobody knows how the object was at first, so what fails must fail after each past.
+    /// The initial state is unknown, so the calls must fail after every candidate prefix.
     unknown: bool,
-    /// What fails only at a later return doesn't count.
+    /// Failures at later returns are ignored.
     horizon: u64,
 }
 
 impl Reduction<'_> {
-    /// What was invoked before the first return up to which there is no order: for searches that
-    /// don't tell it. Before the return of `stuck` there is one. That return becomes the horizon.
+    /// Finds the shortest non-linearizable prefix, for searches that do not report it, and sets the horizon to its last
+    /// return. The history is linearizable before `stuck`.
     fn shortest(&mut self, mut core: Core, stuck: u64) -> Core {
         let mut ends: Vec<u64> = self.entries.iter().map(end).collect();
         ends.sort_unstable();
         let (mut valid, mut invalid) = (ends.partition_point(|end| *end < stuck), ends.len());
-        // It is rarely far from there.
+        // The failure is usually close to `stuck`.
         let mut step = 1;
         while valid < invalid && !self.limit.passed() {
             let middle = (valid + step - 1).min((valid + invalid) / 2);
@@ -190,14 +188,14 @@ impl Reduction<'_> {
         Core { blocking: None, ..core }
     }
 
-    /// These calls as a core, if they have no order.
+    /// Returns these calls as a counterexample if they are not linearizable.
     fn fails(&self, calls: Vec<usize>) -> Option<Core> {
         if self.limit.passed() {
             return None;
         }
         let mut entries: Vec<Interval> = calls.iter().map(|at| self.entries[*at].clone()).collect();
         if self.subject.looks_ahead() {
-            // It must not see what comes back later.
+            // Hide results beyond the horizon from the lookahead.
             entries.iter_mut().filter(|entry| end(entry) > self.horizon).for_each(|entry| entry.returned = None);
         }
         let Reduction { limit: deadline, memory, by_rule, unknown, horizon, .. } = *self;

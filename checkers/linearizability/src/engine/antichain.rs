@@ -1,34 +1,33 @@
-//! Configurations, and sets of them in which none makes another superfluous.
+//! Search configurations, and sets of them with dominated members removed.
 
 use super::mask::Mask;
 use super::pending::Pending;
 
-/// One way in which things can be at a moment: what the register holds, and how each operation in
-/// progress stands.
+/// A possible state of the search: the register's value and the status of each in-flight operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Configuration<const N: usize> {
     pub(super) value: u32,
-    /// Which pending operations were used: a multiset of [`Pending`].
+    /// The consumed pending operations, as a multiset ID of [`Pending`].
     pub(super) used: u32,
     /// Slots whose operation has taken effect.
     pub(super) done: Mask<N>,
-    /// Slots whose write has not taken effect and need not any more: another write took effect
-    /// while it was in progress, and it can have been just before that one, unseen.
+    /// Slots whose write is now optional: another write took effect while it was in flight, so it can be linearized
+    /// unobserved just before that write.
     pub(super) absorbed: Mask<N>,
-    /// How it came about, for the certificate; no part of what it is.
+    /// The path to this configuration, for the certificate. Not part of its identity.
     pub(super) trail: u32,
-    /// In an [`Antichain`]: something better came.
+    /// Whether a later member of the [`Antichain`] dominates this one.
     dead: bool,
 }
 
 impl<const N: usize> Configuration<N> {
-    /// Nothing is in progress, and nothing pending was used.
+    /// A configuration with no in-flight or consumed pending operations.
     pub(super) fn new(value: u32, trail: u32) -> Configuration<N> {
         Configuration { value, used: 0, done: Mask::EMPTY, absorbed: Mask::EMPTY, trail, dead: false }
     }
 }
 
-/// Which slots hold what kind of operation.
+/// The occupied slots, by operation kind.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Kinds<const N: usize> {
     pub(super) reads: Mask<N>,
@@ -36,9 +35,8 @@ pub(super) struct Kinds<const N: usize> {
     pub(super) cas: Mask<N>,
 }
 
-/// `a` can do all that `b` can: the value is the same; the same cas have taken effect; every read
-/// that has in `b` has in `a`; each write stands the same or needn't take effect in `a` but may;
-/// and of every class of pending operations `a` has used no more.
+/// Whether `a` can simulate `b`: the values and applied CAS operations are equal; every read applied in `b` is applied
+/// in `a`; each write has the same status or is absorbed in `a`; and `a` has consumed no more of any pending class.
 #[inline]
 fn dominates<const N: usize>(a: &Configuration<N>, b: &Configuration<N>, kinds: &Kinds<N>, pending: &Pending) -> bool {
     let done = a.done.differing(b.done);
@@ -50,7 +48,7 @@ fn dominates<const N: usize>(a: &Configuration<N>, b: &Configuration<N>, kinds: 
 /// Up to this many configurations are compared with all others.
 const FEW: usize = 16;
 
-/// The most configurations that a new one is compared with, beyond those equal to it.
+/// The maximum number of configurations that a new one is tested to dominate.
 const COMPARED: usize = 4096;
 
 const NONE: u32 = u32::MAX;
@@ -58,12 +56,12 @@ const NONE: u32 = u32::MAX;
 /// A set of configurations of which none (within the limits of [`COMPARED`]) dominates another.
 pub(super) struct Antichain<const N: usize> {
     items: Vec<Configuration<N>>,
-    /// Once there are many: the last item of each bucket, and for each item the one before it.
+    /// Hash chains for large sets: each bucket's last item, and each item's predecessor.
     buckets: Vec<Bucket>,
     before: Vec<u32>,
     /// Buckets of other rounds are empty.
     round: u32,
-    /// How many comparisons there have been since this was last looked at: what the time goes into.
+    /// Comparisons since the last budget check. They dominate the running time.
     pub(super) work: u64,
 }
 
@@ -84,25 +82,25 @@ impl<const N: usize> Antichain<N> {
         self.before.clear();
     }
 
-    /// Estimated bytes in use: a function of what is in it, not of what was before.
+    /// Estimated bytes in use. Depends on the contents, not on retained capacity.
     pub(super) fn bytes(&self) -> usize {
         self.items.len() * (2 * size_of::<Configuration<N>>() + 4 * size_of::<Bucket>() + 8)
     }
 
-    /// Gives memory back if it is much.
+    /// Frees large allocations.
     pub(super) fn release(&mut self) {
         if self.items.capacity() > 1 << 14 {
             *self = Antichain::new();
         }
     }
 
-    /// The configuration that was added as number `at`, if there is one and nothing better came.
+    /// The configuration at insertion index `at`: `None` if out of range, `Some(None)` if dominated.
     #[inline]
     pub(super) fn get(&self, at: usize) -> Option<Option<Configuration<N>>> {
         self.items.get(at).map(|configuration| (!configuration.dead).then_some(*configuration))
     }
 
-    /// Swaps what is left with the contents of `to`, which are forgotten.
+    /// Moves the undominated configurations into `to`, replacing its contents.
     #[inline]
     pub(super) fn take_into(&mut self, to: &mut Vec<Configuration<N>>) {
         std::mem::swap(&mut self.items, to);
@@ -112,7 +110,7 @@ impl<const N: usize> Antichain<N> {
         self.clear();
     }
 
-    /// Adds a configuration unless one that is there can do all that it can. Whether it was added.
+    /// Adds a configuration unless it is dominated. Returns whether it was added.
     #[inline]
     pub(super) fn add(&mut self, new: Configuration<N>, kinds: &Kinds<N>, pending: &Pending) -> bool {
         if self.items.len() < FEW {
@@ -156,7 +154,7 @@ impl<const N: usize> Antichain<N> {
         true
     }
 
-    /// Puts all items into buckets, twice as many as there are items or more.
+    /// Rebuilds the hash index with at least twice as many buckets as items.
     fn index(&mut self, kinds: &Kinds<N>) {
         let size = (self.items.len() * 4).next_power_of_two().max(256);
         self.round = self.round.wrapping_add(1);
@@ -174,7 +172,7 @@ impl<const N: usize> Antichain<N> {
     }
 }
 
-/// Where to look for what may dominate a configuration, or be dominated by it.
+/// A hash that is equal for any two configurations of which one dominates the other.
 #[inline]
 fn bucket<const N: usize>(configuration: &Configuration<N>, kinds: &Kinds<N>) -> usize {
     let mixed =

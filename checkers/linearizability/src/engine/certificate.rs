@@ -1,8 +1,7 @@
-//! How a configuration came about, and the order that this makes.
+//! Records the path to each configuration and reconstructs a linearization from it.
 //!
-//! Only the steps that changed the register and were seen are noted. Reads and absorbed writes are
-//! put between them afterwards: a read after the first step in its interval that left its value,
-//! an absorbed write just before the first write in its interval.
+//! Only observed changes of the register are recorded. Other operations are inserted afterwards: a read after the first
+//! step in its interval that produced its value, and an absorbed write just before the first write in its interval.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +13,16 @@ use super::prepare::Problem;
 /// A change of the register.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    /// By this operation.
+    /// A change by this operation.
     Operation(u32),
-    /// By one of this class of pending operations.
+    /// A change by a pending operation of this class.
     Pending(u32),
 }
 
 struct Node {
     before: u32,
     step: Step,
-    /// The return at which it was let happen.
+    /// The return event at which the step was applied.
     event: u32,
 }
 
@@ -36,11 +35,11 @@ pub(super) struct Trail {
     pending: BTreeMap<u32, Vec<u32>>,
 }
 
-/// Below this many nodes nothing is thrown away.
+/// Smaller trails are not compacted.
 const SMALL: usize = 1 << 14;
 
 impl Trail {
-    /// Where there have been no steps.
+    /// The empty path.
     pub(super) const START: u32 = u32::MAX;
 
     pub(super) fn new(on: bool) -> Trail {
@@ -73,7 +72,7 @@ impl Trail {
         }
     }
 
-    /// Throws away what led to none of these configurations, now and then.
+    /// Periodically drops nodes that lead to none of these configurations.
     #[inline]
     pub(super) fn compact<const N: usize>(&mut self, configurations: &mut [Configuration<N>]) {
         if self.nodes.len() >= self.compact_at {
@@ -108,7 +107,7 @@ impl Trail {
         self.compact_at = (self.nodes.len() * 2).max(SMALL);
     }
 
-    /// The order of the problem's operations that the steps up to `last` make.
+    /// Reconstructs the linearization from the path ending at `last`.
     pub(super) fn order(&mut self, problem: &Problem, last: u32) -> Vec<usize> {
         if !self.on {
             return Vec::new();
@@ -138,7 +137,7 @@ impl Trail {
 
 /// Puts reads and absorbed writes between steps, given as operations and events in order.
 fn weave(problem: &Problem, steps: &[(u32, u32)]) -> Vec<usize> {
-    // The register's value after each number of steps, and by value those numbers.
+    // The value after each step count, and the inverse mapping.
     let mut after: Vec<Vec<u32>> = vec![Vec::new(); problem.values.len()];
     let mut value_after = vec![problem.initial];
     after[problem.initial as usize].push(0);
@@ -155,7 +154,7 @@ fn weave(problem: &Problem, steps: &[(u32, u32)]) -> Vec<usize> {
             value_after.push(to);
         }
     }
-    // What comes before the step of each number, after which come reads.
+    // The absorbed writes and reads to insert before each step.
     let mut absorbed: Vec<Vec<usize>> = vec![Vec::new(); steps.len() + 1];
     let mut reads: Vec<Vec<usize>> = vec![Vec::new(); steps.len() + 1];
     for (i, op) in problem.ops.iter().enumerate() {
@@ -168,7 +167,7 @@ fn weave(problem: &Problem, steps: &[(u32, u32)]) -> Vec<usize> {
                 let places = &after[value as usize];
                 places.get(places.partition_point(|place| (*place as usize) < from)).map(|place| *place as usize)
             }
-            // Neighbouring values differ, but for writes of the value that is there.
+            // Adjacent values differ unless a write repeats the current value.
             Action::Differs(value) => (from..value_after.len()).find(|place| value_after[*place] != value),
             _ => writes.get(writes.partition_point(|step| *step < from)).copied(),
         };

@@ -1,9 +1,9 @@
-//! A quick look for one order, depth first.
+//! A heuristic depth-first search for one linearization.
 //!
-//! The forward search carries along every way in which things can be, and those are many where many operations are in
-//! progress. But a history that has an order mostly has a great many, and one is enough. So this takes the steps of
-//! [`super::frontier`], the likeliest first, and goes back a little where it gets stuck. As far as it gets there is an
-//! order. Where it gives up nothing follows: it forgets, and leaves out steps that seldom help.
+//! The forward search tracks every configuration, which is expensive under high concurrency. A linearizable history
+//! usually has many linearizations, and one suffices. This search takes the steps of [`super::frontier`], most
+//! promising first, with bounded backtracking. The prefix it reaches is linearizable. Giving up proves nothing, because
+//! it discards old choices and skips steps that rarely help.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,21 +19,21 @@ type Slots = Mask<1>;
 
 const NO_KINDS: Kinds<1> = Kinds { reads: Slots::EMPTY, writes: Slots::EMPTY, cas: Slots::EMPTY };
 
-/// It goes back over so many events for each operation that may be in progress.
+/// The backtracking distance, in events per concurrency slot.
 const EVENTS_PER_SLOT: usize = 128;
-/// An operation returns soon if it does within so many events for each that may be in progress.
+/// An operation is urgent if it returns within this many events per concurrency slot.
 const SOON_PER_SLOT: u32 = 2;
-/// It gives up after so many steps that led no further: about a second.
+/// The maximum number of steps without progress: about one second.
 const PATIENCE: usize = 1 << 22;
-/// Sooner where operations are pending: it may have used one up long ago, which no going back mends. So many
-/// for each operation, which the forward search would have to go through instead.
+/// A lower limit for histories with pending operations, where bounded backtracking cannot recover one that was consumed
+/// long ago. Counted per operation, to match the cost of the forward search.
 const PATIENCE_WITH_PENDING: usize = 32;
-/// Detours are looked for to so many values at most.
+/// The maximum number of target values for detours.
 const GOALS: usize = 64;
-/// So many steps are taken between two looks at the clock.
+/// The number of steps between deadline checks.
 const CLOCK_INTERVAL: u64 = 1 << 12;
 
-/// How things are before an event; see [`Configuration`].
+/// The search state before an event; see [`Configuration`].
 #[derive(Clone, Copy)]
 struct State {
     at: usize,
@@ -42,7 +42,7 @@ struct State {
     absorbed: Slots,
 }
 
-/// A return of an operation that has yet to take effect, and what was tried there.
+/// A choice point: the return of an operation that is not yet linearized, and the steps tried there.
 struct Choice {
     state: State,
     tried: Slots,
@@ -62,17 +62,17 @@ enum Step {
     Pending(Action),
 }
 
-/// The operations in progress that are about one value.
+/// The in-flight operations that involve one value.
 #[derive(Clone, Copy)]
 struct About {
     reads: Slots,
     differs: Slots,
     cas_from: Slots,
-    /// Writes of it, and cas to it.
+    /// Writes and CAS operations that set the value.
     sets: Slots,
 }
 
-/// How many pending operations there are, by the value that they set.
+/// Counts of unused pending operations, keyed by the value that they set.
 #[derive(Default)]
 struct Spare(BTreeMap<(u32, Action), u32>);
 
@@ -87,17 +87,17 @@ impl Spare {
     }
 
     fn take(&mut self, action: Action) {
-        let count = self.0.remove(&Spare::key(action)).expect("only what is there is taken");
+        let count = self.0.remove(&Spare::key(action)).expect("the pending operation is available");
         self.0.extend((count > 1).then_some((Spare::key(action), count - 1)));
     }
 
-    /// Those that set a value: cas first, which are of use less often than writes.
+    /// The operations that set `value`. CAS comes first because it is applicable less often than a write.
     fn setting(&self, value: u32) -> impl Iterator<Item = Action> {
         self.0.range((value, Action::Read(0))..(value + 1, Action::Read(0))).rev().map(|((_, action), _)| *action)
     }
 }
 
-/// A dive, and memory that is used again for the next.
+/// A depth-first search with reusable buffers.
 pub(super) struct Dive {
     /// The next event; the operations in progress are those before it.
     at: usize,
@@ -108,9 +108,9 @@ pub(super) struct Dive {
     /// Pending operations that were called and are not used.
     spare: Spare,
     choices: VecDeque<Choice>,
-    /// How things have been at the returns that it came back to, as far as it may go back again.
+    /// Visited configurations at revisited returns, within the backtracking distance.
     visited: BTreeMap<usize, Antichain<1>>,
-    /// What is used of pending operations makes no difference to those.
+    /// Always empty: `visited` ignores which pending operations were consumed.
     nothing_pending: Pending,
 }
 
@@ -129,8 +129,8 @@ impl Dive {
         }
     }
 
-    /// How many of a problem's events are found to have an order, in at most half of the time that is left. If not all,
-    /// the next is a return. 0 if more operations are in progress at once than it can follow.
+    /// Returns the length of the event prefix found linearizable within half of the remaining time. The next event, if
+    /// any, is a return. Returns 0 if the concurrency exceeds the slot count.
     pub(super) fn reach(&mut self, problem: &Problem, meter: &Meter) -> usize {
         if problem.widest > Slots::SLOTS {
             return 0;
@@ -178,7 +178,7 @@ impl Dive {
         self.choices.clear();
     }
 
-    /// It will not go back to before an event.
+    /// Discards backtracking state before an event.
     #[inline]
     fn forget(&mut self, before: usize) {
         while self.choices.front().is_some_and(|choice| choice.state.at < before) {
@@ -189,7 +189,7 @@ impl Dive {
         }
     }
 
-    /// Notes a state, unless it has been in one that can do all that this can.
+    /// Records a state, unless a visited state dominates it.
     fn is_new(&mut self, state: &State) -> bool {
         let mut configuration = Configuration::new(state.value, 0);
         (configuration.done, configuration.absorbed) = (state.done, state.absorbed);
@@ -197,7 +197,7 @@ impl Dive {
         visited.add(configuration, &self.kinds, &self.nothing_pending)
     }
 
-    /// Goes on to the next return of an operation that has not taken effect, or to the end.
+    /// Advances to the next return of an operation that has not taken effect, or to the end.
     #[inline]
     fn advance(&mut self, problem: &Problem, state: &mut State) {
         while let Some(event) = problem.events.get(self.at) {
@@ -218,7 +218,7 @@ impl Dive {
         state.at = self.at;
     }
 
-    /// Goes back to before an event. What was called since is not used.
+    /// Rewinds to before an event. Pending operations invoked since then must be unused.
     #[inline]
     fn rewind(&mut self, problem: &Problem, to: usize) {
         for event in problem.events[to..self.at].iter().rev() {
@@ -230,7 +230,7 @@ impl Dive {
         self.at = to;
     }
 
-    /// An operation is in progress if it was not, and no longer if it was.
+    /// Toggles whether an operation is in flight.
     #[inline]
     fn toggle(&mut self, op: &Op) {
         let slot = op.slot as usize;
@@ -257,7 +257,7 @@ impl Dive {
         }
     }
 
-    /// What takes effect at once when a value is there.
+    /// The read-only operations that `value` satisfies immediately.
     #[inline]
     fn content_with(&self, value: u32) -> Slots {
         let about = &self.about[value as usize];
@@ -286,7 +286,7 @@ impl Dive {
                     state.done.set(last.slot as usize);
                 }
                 Some(Step::Slot(slot)) => {
-                    // Of identical operations the one that returns first takes effect first.
+                    // Among identical operations, the first to return takes effect first.
                     choice.tried = choice.tried.or(self.identical(self.slots[slot].action));
                     state.done.set(slot);
                     self.apply(self.slots[slot].action, &mut state);
@@ -305,7 +305,7 @@ impl Dive {
 
     #[inline]
     fn apply(&self, action: Action, state: &mut State) {
-        state.value = action.of(state.value).expect("only what fits is chosen");
+        state.value = action.of(state.value).expect("the chosen action is applicable");
         state.done = state.done.or(self.content_with(state.value));
         if let Action::Write(_) = action {
             state.absorbed = state.absorbed.or(self.kinds.writes);
@@ -321,8 +321,8 @@ impl Dive {
         }
     }
 
-    /// What has not been tried at the return of `last`. A cas that returns within `soon` events comes first, as its chance
-    /// may not come again; then the shortest way on; then any cas, and writes that somebody waits for.
+    /// The most promising untried step at the return of `last`. Prefers a CAS that returns within `soon` events, which
+    /// may have no later chance; then the most direct step; then any CAS; then writes that an operation is waiting for.
     #[inline]
     fn likeliest(&self, choice: &Choice, last: &Op, soon: u32) -> Option<Step> {
         let State { value, done, absorbed, .. } = choice.state;
@@ -352,8 +352,8 @@ impl Dive {
         })
     }
 
-    /// Steps towards values that are waited for by way of pending operations: what `last` needs first, and short ways
-    /// before long ones.
+    /// Steps that reach awaited values through pending operations. The value that `last` needs comes first, and short
+    /// paths precede long ones.
     fn detours(&self, state: &State, last: &Op) -> Vec<Step> {
         if self.spare.0.is_empty() {
             return Vec::new();

@@ -1,23 +1,19 @@
-//! All configurations that the events so far can have led to. If none is left after a return,
-//! there is no order.
+//! The set of configurations reachable after the events so far. If a return empties it, the history is not
+//! linearizable.
 //!
-//! In the manner of just-in-time linearization (Lowe, *Testing for Linearizability*, 2017, §5):
-//! at a return, each configuration in which the operation has not taken effect is replaced by
-//! those that follow from it by letting operations in progress take effect, the returning one
-//! last. That the others wait loses nothing, for they can take effect right after. Masks cover
-//! the operations in progress only, and these keep configurations few:
+//! This follows just-in-time linearization (Lowe, *Testing for Linearizability*, 2017, §5). At a return, each
+//! configuration that has not applied the operation is expanded by applying in-flight operations, the returning one
+//! last. Deferring the others loses nothing, because they can be applied right afterwards. Masks cover only in-flight
+//! operations. These rules keep the set small:
 //!
-//! - *What changes nothing takes effect at once*: a read of the value that is there.
-//! - *Lazy writes*: a write in progress when another write takes effect may have been just before
-//!   it, where nobody can see it. It needn't take effect any more, but still may. At its return
-//!   this counts only if the other took effect before an earlier return: one that is let take
-//!   effect now may as well wait until the returning one has taken effect.
-//! - *A write that nobody observes is none*: unless it is the returning one, a write is only let
-//!   take effect if something that is waiting could observe it (a read, a cas, a pending cas that
-//!   leads there): else it is better left to be absorbed. So are pending writes; one of the value
-//!   that is already there counts, for it absorbs others before a cas.
-//! - *Of identical operations* the one that returns first takes effect first (if it is known when
-//!   they return), pending ones last.
+//! - *Eager reads*: a read of the current value is applied immediately.
+//! - *Lazy writes*: a write in flight when another is applied can be linearized unobserved just before it, and so
+//!   becomes optional (absorbed). At its return, only absorption at an earlier return counts: a write applied now could
+//!   equally wait until after the returning one.
+//! - *Unobserved writes are deferred*: a write other than the returning one is applied only if a waiting read, CAS or
+//!   chain of pending CAS operations could observe it. The same holds for pending writes, including one of the current
+//!   value, which can absorb other writes before a CAS.
+//! - *Identical operations* are applied in return order, if known, with pending ones last.
 //! - Dominated configurations are dropped ([`super::antichain`]).
 
 use duress_checker_api::{Deadline, Limit};
@@ -31,16 +27,16 @@ use super::pending::Pending;
 /// An operation in progress.
 #[derive(Clone, Copy)]
 pub(super) struct Slot<const N: usize> {
-    /// Its number.
+    /// The operation's index.
     op: u32,
     pub(super) action: Action,
-    /// When it returns, or [`PENDING`] if that isn't known.
+    /// The return position, or [`PENDING`] if unknown.
     ret: u32,
     /// Identical operations that return before it.
     before: Mask<N>,
 }
 
-/// The operations in progress that are about one value.
+/// The in-flight operations that involve one value.
 #[derive(Clone, Copy)]
 pub(super) struct About<const N: usize> {
     reads: Mask<N>,
@@ -54,7 +50,7 @@ impl<const N: usize> About<N> {
         About { reads: Mask::EMPTY, differs: Mask::EMPTY, writes: Mask::EMPTY, cas_from: Mask::EMPTY };
 }
 
-/// What may be spent, and when to look at the clock again.
+/// A search budget and the countdown to its next check.
 pub(super) struct Meter {
     pub(super) deadline: Deadline,
     pub(super) memory_bytes: usize,
@@ -67,7 +63,7 @@ impl Meter {
     }
 }
 
-/// How many configurations are followed up between two looks at the clock, and comparisons.
+/// The number of expansions, and of comparisons, between budget checks.
 const CLOCK_INTERVAL: u32 = 256;
 const CLOCK_COMPARISONS: u64 = 1 << 16;
 
@@ -81,21 +77,21 @@ pub(super) struct Frontier<const N: usize> {
     pub(super) configurations: Vec<Configuration<N>>,
     pub(super) next: Antichain<N>,
     between: Antichain<N>,
-    /// How many of `between` have been followed up, if a return was interrupted.
+    /// The number of expanded `intermediate` configurations, if a return was interrupted.
     interrupted: Option<usize>,
-    /// It isn't known yet how the operations in progress will end.
+    /// Whether the outcomes of in-flight operations are still unknown.
     pub(super) growing: bool,
-    /// Pending operations are used only at returns that nothing else explains. That may miss an order.
+    /// Use pending operations only at returns that nothing else explains. This may miss a linearization.
     pub(super) hasty: bool,
-    /// They are not being used at this return.
+    /// Whether pending operations are excluded at the current return.
     sparing: bool,
-    /// Memory for [`Frontier::find_leading`].
+    /// Scratch buffer for [`Frontier::find_leading`].
     leading: Vec<u32>,
     pub(super) trail: Trail,
 }
 
 impl<const N: usize> Frontier<N> {
-    /// At the start of a history of no values: [`Frontier::reset`] comes next.
+    /// Creates an empty frontier. Call [`Frontier::reset`] before use.
     pub(super) fn new() -> Self {
         let slot = Slot { op: 0, action: Action::Read(0), ret: 0, before: Mask::EMPTY };
         Frontier {
@@ -136,14 +132,14 @@ impl<const N: usize> Frontier<N> {
         self.trail = Trail::new(certify);
     }
 
-    /// The ways in which things can be now. None: there is no order.
+    /// The reachable configurations. Empty if the history is not linearizable.
     pub(super) fn configurations(&self) -> &[Configuration<N>] {
         &self.configurations
     }
 
-    /// If things can be one way only, and nothing is in progress: the value. If an operation now
-    /// begins and ends alone, and can be done to this value, then it is, and nothing pending is
-    /// used: whatever that could lead to would be dominated.
+    /// The register's value, if there is one configuration and nothing is in flight. An applicable operation that
+    /// overlaps no other can then update it directly: using a pending operation would only yield dominated
+    /// configurations.
     #[inline]
     pub(super) fn settled(&mut self) -> Option<&mut u32> {
         let settled = self.taken.is_empty() && !self.trail.is_on();
@@ -153,7 +149,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// An operation is called that is to return. Nothing else may be in its slot.
+    /// Records the invocation of an operation that will return. The slot must be free.
     #[inline]
     pub(super) fn call(&mut self, slot: usize, op: u32, action: Action, ret: u32) {
         let mut before = Mask::EMPTY;
@@ -223,19 +219,17 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// An operation is called of which it will never be known whether it takes effect, which can
-    /// be of use until an event.
+    /// Records the invocation of an indeterminate operation that is useful up to event `until`.
     pub(super) fn call_pending(&mut self, op: u32, action: Action, until: u32) {
         let serial = self.pending.call(action, until);
         self.trail.pending(serial, op);
     }
 
-    /// Lets everything that an operation's return asks for happen. If a limit is met, the same
-    /// call again goes on where this one stopped.
+    /// Processes an operation's return. After a limit is reached, repeating the call resumes the work.
     #[inline]
     pub(super) fn returns(&mut self, slot: usize, now: u32, meter: &mut Meter) -> Result<(), Limit> {
         if self.interrupted.is_none() && self.configurations.iter().all(|c| c.done.has(slot)) {
-            // Those that differed still do.
+            // Distinct configurations remain distinct.
             self.free(slot);
             self.configurations.iter_mut().for_each(|c| c.done.clear(slot));
         } else {
@@ -253,7 +247,7 @@ impl<const N: usize> Frontier<N> {
         Ok(())
     }
 
-    /// Gathers in `next` what the configurations can come to by this return.
+    /// Collects the successor configurations for this return in `next`.
     fn expand(&mut self, slot: usize, now: u32, meter: &mut Meter) -> Result<(), Limit> {
         let mut at = self.interrupted.take().unwrap_or_else(|| {
             for at in 0..self.configurations.len() {
@@ -295,13 +289,13 @@ impl<const N: usize> Frontier<N> {
         if meter.deadline.passed() { Err(Limit::Time) } else { Ok(()) }
     }
 
-    /// Estimated bytes in use: a function of what is in it, not of what was before.
+    /// Estimated bytes in use. Depends on the contents, not on retained capacity.
     pub(super) fn bytes(&self) -> usize {
         let configurations = self.configurations.len() * 2 * size_of::<Configuration<N>>();
         configurations + self.next.bytes() + self.between.bytes() + self.pending.bytes() + self.trail.bytes()
     }
 
-    /// Frees an operation's slot; the configurations still speak of it.
+    /// Frees an operation's slot without clearing its bits in the configurations.
     #[inline]
     pub(super) fn free(&mut self, slot: usize) {
         self.taken.clear(slot);
@@ -323,8 +317,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Adds what can follow at once from a configuration in which the operation of slot `last`
-    /// has yet to take effect.
+    /// Adds the direct successors of a configuration that has not applied slot `last`.
     #[inline]
     fn follow(&mut self, from: &Configuration<N>, last: usize, now: u32) {
         for slot in self.about[from.value as usize].cas_from.without(from.done).slots() {
@@ -337,7 +330,7 @@ impl<const N: usize> Frontier<N> {
             }
         }
         let mut leading = std::mem::take(&mut self.leading);
-        // What is pending is only of use to somebody who has yet to see something.
+        // Pending operations can only help an unsatisfied read or CAS.
         let pending = !self.sparing
             && !self.pending.is_empty()
             && !self.kinds.reads.or(self.kinds.cas).without(from.done).is_empty();
@@ -401,8 +394,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Keeps a configuration for after the return of slot `last`. What is over makes no difference
-    /// any more.
+    /// Keeps a configuration for after the return of slot `last`, clearing that slot's bits.
     #[inline]
     fn keep(&mut self, mut configuration: Configuration<N>, last: usize) -> bool {
         configuration.done.clear(last);
@@ -410,8 +402,7 @@ impl<const N: usize> Frontier<N> {
         self.next.add(configuration, &self.kinds, &self.pending)
     }
 
-    /// Whether something that is waiting in a configuration could observe a value, directly or by
-    /// way of pending cas.
+    /// Whether a waiting operation could observe `value`, directly or through pending CAS operations.
     #[inline]
     fn wanted(&self, value: u32, configuration: &Configuration<N>, leading: &[u32]) -> bool {
         let about = &self.about[value as usize];
@@ -419,7 +410,7 @@ impl<const N: usize> Frontier<N> {
         !observers.without(configuration.done).is_empty() || leading.contains(&value)
     }
 
-    /// Finds the values from which pending cas lead to one that is wanted.
+    /// Finds the values from which pending CAS operations lead to an observable value.
     #[inline]
     fn find_leading(&self, configuration: &Configuration<N>, leading: &mut Vec<u32>) {
         let mut more = true;
@@ -437,13 +428,13 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Whether nearly all that is kept of pending operations is of configurations that are gone.
+    /// Whether most stored multisets belong to discarded configurations.
     #[inline]
     pub(super) fn is_littered(&self) -> bool {
         self.pending.multisets() > 1024 + 16 * self.configurations.len()
     }
 
-    /// Forgets pending operations that can't be of use from `now` on. When the next one can't.
+    /// Drops pending operations that are useless from `now` on. Returns the next expiry.
     pub(super) fn expire(&mut self, now: u32) -> u32 {
         if self.pending.expire(now) || self.pending.bytes() > 1 << 20 || self.is_littered() {
             let old = self.pending.renew();

@@ -1,4 +1,4 @@
-//! One register's operations as the engine takes them.
+//! Converts one register's entries to the engine's representation.
 
 use duress_checker_api::RegisterOp;
 use duress_core::history::registers::{Action, History, Operation, PENDING};
@@ -6,8 +6,8 @@ use duress_core::history::registers::{Action, History, Operation, PENDING};
 use crate::models::register::RegisterRet;
 use crate::search::Entry;
 
-/// One register's entries as a history, and which entry each operation is. `None` if there are
-/// more than can be numbered, or a result that no register gives.
+/// Returns the history and each operation's entry index. Returns `None` if there are too many entries or a result is
+/// impossible for a register.
 pub(super) fn of_entries(
     initial: u32,
     entries: &[Entry<RegisterOp<u32>, RegisterRet<u32>>],
@@ -25,7 +25,7 @@ pub(super) fn of_entries(
             (RegisterOp::Cas { from, to }, Some(RegisterRet::Done) | None) => Action::Cas { from: *from, to: *to },
             (RegisterOp::Cas { from, .. }, Some(RegisterRet::Mismatch)) => Action::Differs(*from),
             (RegisterOp::Read, None) => continue,
-            // A result that no register gives: the general search says what follows from it.
+            // Leave impossible results to the general search.
             _ => return None,
         };
         let index = operations.len() as u32;
@@ -33,7 +33,7 @@ pub(super) fn of_entries(
         ids.push(i);
         events.push((entry.invoked, index * 2));
         if let Some((end, _)) = entry.returned {
-            // Of events at the same moment, invocations come first.
+            // Invocations precede returns at the same time.
             events.push((end.max(entry.invoked), index * 2 + 1));
         }
     }

@@ -1,12 +1,10 @@
-//! What a [`Frontier`] does only for a history that grows, where nobody knows yet how an operation
-//! in progress will end.
+//! [`Frontier`] methods for online checking, where the outcomes of in-flight operations are unknown.
 
 use super::antichain::Configuration;
 use super::certificate::Trail;
 use super::frontier::{self, Frontier, Slot};
 
-/// How things were at a moment, to go back to it. Classes of pending operations are never dropped
-/// meanwhile, so what configurations say of them stays true.
+/// A restorable frontier state. Pending classes are never dropped while it exists, so its multiset IDs stay valid.
 #[derive(Clone)]
 pub(super) struct Snapshot<const N: usize> {
     configurations: Box<[Configuration<N>]>,
@@ -16,7 +14,7 @@ pub(super) struct Snapshot<const N: usize> {
 }
 
 impl<const N: usize> Snapshot<N> {
-    /// The values that this speaks of, those of operations apart.
+    /// The register values in the saved configurations, excluding those of operations.
     pub(super) fn values(&self) -> impl Iterator<Item = u32> + '_ {
         self.configurations.iter().map(|configuration| configuration.value)
     }
@@ -38,13 +36,13 @@ impl<const N: usize> Frontier<N> {
         self.about.resize(self.about.len().max(values), frontier::About::NOTHING);
     }
 
-    /// Starts with several values that may be there.
+    /// Starts with several possible register values.
     pub(super) fn may_hold(&mut self, values: &[u32]) {
         self.configurations.clear();
         self.configurations.extend(values.iter().map(|value| Configuration::new(*value, Trail::START)));
     }
 
-    /// The values that configurations and classes of pending operations speak of.
+    /// The values referenced by configurations and by pending or in-flight operations.
     pub(super) fn values(&self) -> impl Iterator<Item = u32> + '_ {
         let actions = self.pending.classes.iter().flatten().map(|class| class.action);
         let actions = actions.chain(self.taken.slots().map(|slot| self.slots[slot].action));
@@ -67,7 +65,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Goes back to how things were.
+    /// Restores a snapshot.
     pub(super) fn restore(&mut self, snapshot: &Snapshot<N>) {
         for slot in self.taken.slots() {
             self.free(slot);
@@ -84,7 +82,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// The operation of a slot turns out not to have taken effect.
+    /// Records that the operation in `slot` had no effect.
     pub(super) fn fails(&mut self, slot: usize) {
         let is_read = self.kinds.reads.has(slot);
         self.free(slot);
@@ -97,7 +95,7 @@ impl<const N: usize> Frontier<N> {
         self.next.take_into(&mut self.configurations);
     }
 
-    /// It will never be known how the operation of a slot ended.
+    /// Records that the operation in `slot` is indeterminate.
     pub(super) fn becomes_pending(&mut self, slot: usize) {
         if self.kinds.reads.has(slot) {
             return self.fails(slot);

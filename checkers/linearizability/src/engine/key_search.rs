@@ -1,4 +1,4 @@
-//! One key after the other, each by the cheapest method that is sound for it.
+//! Checks each key with the cheapest sound method.
 
 use duress_checker_api::{Budget, Deadline};
 use duress_core::history::registers::{History, Operation};
@@ -12,16 +12,16 @@ use super::{KeyAnswer, Method, window, zones};
 use crate::models::register::Register;
 use crate::search::{Outcome, wgl};
 
-/// The first window has so many events for each operation that may be in progress; each next one so many times as many.
+/// The first window's length in events per concurrency slot, and the growth factor of later windows.
 const WINDOW: usize = 8;
-/// What the search of a window may use.
+/// The memory limit for searching a window.
 const WINDOW_BYTES: usize = 4 << 20;
 
-/// Judges keys one after the other, in memory that is used again.
+/// Checks keys sequentially, reusing its buffers.
 pub(super) struct Judge {
     problem: Problem,
     dive: Dive,
-    /// How many events of the problem the dive has found an order of.
+    /// The number of events that the depth-first search linearized.
     reached: usize,
     search: Search,
     meter: Meter,
@@ -34,19 +34,19 @@ impl Judge {
         Judge { problem: Problem::default(), dive: Dive::new(), reached: 0, search: Search::default(), meter, certify }
     }
 
-    /// Judges operations that are all of one key.
+    /// Checks the operations of a single key.
     pub(super) fn operations(&mut self, initial: u32, operations: &[Operation]) -> KeyAnswer {
         self.problem.fill(initial, || operations.iter().enumerate().map(|(id, op)| Record::new(op, id)));
         self.judge()
     }
 
-    /// Judges a key of many.
+    /// Checks one key of a multi-key history.
     pub(super) fn key(&mut self, initial: u32, sorted: &Sorted, key: u32) -> KeyAnswer {
         self.problem.fill(initial, || sorted.records(key));
         self.judge()
     }
 
-    /// Goes on with the last key, which was unknown, with more to spend.
+    /// Resumes the last, undecided key with a new budget.
     pub(super) fn resume(&mut self, deadline: Deadline, memory_bytes: usize) -> KeyAnswer {
         self.meter = Meter::new(deadline, memory_bytes);
         match self.search.resume(&self.problem, &mut self.meter) {
@@ -75,13 +75,13 @@ impl Judge {
         if let Some(op) = problem.refuted {
             return (Outcome::NotLinearizable { stuck: op as usize }, Method::Refutation);
         }
-        // Zones tell that there is no order, and not at which return; the search tells that too.
+        // Zones cannot identify the failing return, so violations fall through to the search.
         if problem.unique
             && let Some(order) = zones::order(problem, *certify)
         {
             return (Outcome::Linearizable { order }, Method::Zones);
         }
-        // Who asks for an order gets that of one method, however often the search was continued.
+        // Certificates always come from the same method, however often the search is resumed.
         if !*certify {
             *reached = dive.reach(problem, meter);
             if *reached == problem.events.len() {
@@ -104,9 +104,9 @@ impl Judge {
     }
 }
 
-/// The operation that returns at an event, if some events before it show that no order gets past there.
+/// Returns the operation that returns at `event`, if a preceding window proves that it cannot be linearized.
 fn refuted_nearby(problem: &Problem, event: usize, search: &mut Search, meter: &Meter) -> Option<usize> {
-    // A window may be harder than the whole: its prelude is as wide as the values are many that may be held.
+    // A window may be harder than the whole history: its prelude has a concurrent write per possible value.
     let meter = &mut Meter::new(meter.deadline.halfway(), meter.memory_bytes.min(WINDOW_BYTES));
     let blamed = problem.events[event] / 2;
     let mut part = Problem::default();
@@ -115,7 +115,7 @@ fn refuted_nearby(problem: &Problem, event: usize, search: &mut Search, meter: &
         let records = window::of(problem, (event - length) as u32, event as u32);
         part.fill(window::OTHER, || records.iter().copied());
         match search.run(&part, meter, false)? {
-            // What fails later may only lack what was called later.
+            // A later failure may be due to calls beyond the window.
             Outcome::NotLinearizable { stuck } if part.ids[stuck] == blamed => return Some(blamed as usize),
             Outcome::Unknown { .. } => return None,
             _ => {}
@@ -124,7 +124,7 @@ fn refuted_nearby(problem: &Problem, event: usize, search: &mut Search, meter: &
     None
 }
 
-/// Calls operations by other names.
+/// Maps the operation indices in an outcome.
 pub(super) fn rename(outcome: &mut Outcome, name: impl Fn(usize) -> usize) {
     match outcome {
         Outcome::Linearizable { order } => order.iter_mut().for_each(|op| *op = name(*op)),
@@ -133,8 +133,7 @@ pub(super) fn rename(outcome: &mut Outcome, name: impl Fn(usize) -> usize) {
     }
 }
 
-/// The search of one key of a history, which may be continued with another budget after one has
-/// run out: what has been found out so far is kept.
+/// A search of one key that keeps its progress and can be resumed with a new budget.
 pub struct KeySearch {
     judge: Judge,
     operations: Vec<Record>,
@@ -143,7 +142,7 @@ pub struct KeySearch {
 }
 
 impl KeySearch {
-    /// Prepares the search of a key's operations. `certify`: for an order, if there is one.
+    /// Prepares the search. With `certify`, a valid result includes a linearization.
     pub fn new(history: &History, key: u32, certify: bool) -> KeySearch {
         let records = history.operations.iter().enumerate().filter(|(_, operation)| operation.key == key);
         let operations = records.map(|(id, operation)| Record::new(operation, id)).collect();
@@ -151,8 +150,8 @@ impl KeySearch {
         KeySearch { judge, operations, initial: history.initial, answer: None }
     }
 
-    /// Searches on until the answer is known or a budget runs out. Its time counts from now; its
-    /// memory is for all that is kept.
+    /// Searches until the key is decided or the budget runs out. The time limit starts now; the memory limit includes
+    /// retained state.
     pub fn resume(&mut self, budget: &Budget) -> &KeyAnswer {
         let deadline = Deadline::after(budget.time);
         let answer = match self.answer.take() {

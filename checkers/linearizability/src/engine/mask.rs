@@ -1,4 +1,4 @@
-//! Sets of slots: which of the operations in progress something is true of.
+//! Bit sets over the slots of in-flight operations.
 
 /// A set of slot numbers below `64 * N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -62,7 +62,7 @@ impl<const N: usize> Mask<N> {
         self.zip(other, |a, b| a ^ b)
     }
 
-    /// A number that differs for most different sets.
+    /// A hash of the set.
     #[inline]
     pub(super) fn mix(&self) -> u64 {
         self.0.iter().fold(0, |mixed, word| (mixed ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29))

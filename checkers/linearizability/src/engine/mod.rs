@@ -1,19 +1,18 @@
-//! The linearizability engine for registers and cas registers: one entry point that picks the
-//! cheapest sound method for each key.
+//! The linearizability engine for read/write and CAS registers.
 //!
-//! A history of many registers is linearizable if and only if that of each is (Herlihy and Wing,
-//! TOPLAS 1990, §3.3), so each key is judged apart: refuted cheaply where a value is seen that
-//! nobody can have set; by zones where every value is written at most once
-//! and there is no cas; else by a dive for one order, and where that gets stuck by a forward search over
-//! configurations at returns: of the last few events first, then of all.
-//! [`crate::search::wgl`] stays the oracle that this is tested against, and the fallback for what has more
-//! operations in progress at once than the search's masks hold.
+//! Linearizability is local (Herlihy and Wing, TOPLAS 1990, §3.3), so each key is checked separately with the cheapest
+//! sound method:
 //!
-//! A search whose budget runs out can go on with another ([`KeySearch`]); a history that grows can
-//! be followed event by event ([`online`]).
+//! 1. Direct refutation, if an observed value cannot have been written.
+//! 2. Zones, if every value is written at most once and there is no CAS.
+//! 3. A heuristic depth-first search for one linearization.
+//! 4. A forward search over configurations: first of the events just before the point where step 3 stopped, then of all
+//!    events.
 //!
-//! Certificates: asked to, `valid` comes with an order, which [`verify`] (which shares
-//! nothing with the search) accepts or not.
+//! [`crate::search::wgl`] is the test oracle, and the fallback when the concurrency exceeds the mask width.
+//!
+//! [`KeySearch`] resumes a search with a new budget, and [`online`] checks a growing history. On request, a valid
+//! result includes a linearization, which [`verify`] checks independently of the search.
 
 mod antichain;
 mod certificate;
@@ -48,16 +47,16 @@ use crate::search::{Entry, Outcome, wgl};
 pub use self::key_search::KeySearch;
 pub use duress_core::history::registers::{Action, History, Operation, PENDING};
 
-/// How a key was judged.
+/// The method that decided a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Method {
-    /// A value was seen that nobody can have set by then.
+    /// A value was observed before any operation could have written it.
     Refutation,
     /// The zones of Gibbons and Korach.
     Zones,
-    /// A search in depth that takes the likeliest steps only.
+    /// The heuristic depth-first search.
     Dive,
-    /// The forward search of the events before the return at which the dive got stuck.
+    /// A forward search of the events just before the depth-first search's failure.
     Window,
     /// The forward search over configurations.
     Configurations,
@@ -65,31 +64,29 @@ pub enum Method {
     WingGongLowe,
 }
 
-/// What the engine says of one key. Operations are named by their index in the history.
+/// The result for one key. Operations are identified by their index in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyAnswer {
-    /// The verdict. The order of [`Outcome::Linearizable`] is empty unless certificates were asked
-    /// for.
+    /// The verdict. The order in [`Outcome::Linearizable`] is empty unless certificates were requested.
     pub outcome: Outcome,
-    /// How it was found.
+    /// The deciding method.
     pub method: Method,
     /// How many of the key's operations returned.
     pub completed: usize,
 }
 
-/// While keys are searched in parallel each has this share of the memory; a key that needs more
-/// is searched on alone. Fixed, so that an answer doesn't depend on the number of threads.
+/// Each parallel search gets this fraction of the memory; a key that needs more continues alone. Fixed so that results
+/// do not depend on the thread count.
 const MEMORY_SHARES: usize = 32;
 
-/// How many searches that need more memory are kept to be continued; the others start again.
+/// The number of out-of-memory searches kept for resumption. The others restart.
 const PARKED: usize = 4;
 
-/// The most operations that can be numbered.
+/// The maximum number of operations that can be indexed.
 const MOST: usize = 1 << 30;
 
-/// Judges every key of a history; the answers are in the order of the keys. `certify`: with an
-/// order for each key that has one, at a cost in memory. More than 2³⁰ operations are too many for
-/// any budget.
+/// Checks every key and returns the results in key order. With `certify`, valid results include a linearization, which
+/// costs memory. More than 2³⁰ operations exceed any budget.
 pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer> {
     let deadline = Deadline::after(budget.time);
     let count = history.operations.len();
@@ -129,7 +126,7 @@ pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer
         if count < WORTH_THREADS { work() } else { rayon::broadcast(|_| work()).into_iter().flatten().collect() };
     answers.sort_unstable_by_key(|(key, _)| *key);
     let mut parked = parked.into_inner().unwrap_or_default();
-    // What is parked keeps its share.
+    // Parked searches keep their memory shares.
     let alone = budget.memory_bytes - share * PARKED;
     let mut judge = Judge::new(deadline, alone, certify);
     let again = |(key, answer): (u32, KeyAnswer)| match parked.remove(&key) {
@@ -144,8 +141,7 @@ fn needs_memory(answer: &KeyAnswer) -> bool {
     matches!(answer.outcome, Outcome::Unknown { limit: Limit::Memory, .. })
 }
 
-/// Searches for an order of one register's operations, as [`wgl::search`] does: the same meaning
-/// of entries and outcomes, found by whichever method is cheapest.
+/// Equivalent to [`wgl::search`] for one register, but uses the cheapest method.
 pub fn search(initial: u32, entries: &[Entry<RegisterOp<u32>, RegisterRet<u32>>], budget: &Budget) -> Outcome {
     search_until(initial, entries, Deadline::after(budget.time), budget.memory_bytes, true)
 }

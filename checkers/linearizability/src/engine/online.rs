@@ -1,14 +1,12 @@
-//! The engine on a history that grows: events come in one by one, and a violation is told at the
-//! return that makes it.
+//! Online checking: consumes events one at a time and reports a violation at the return that causes it.
 //!
-//! What a read returns is known only at its end, but matters from its beginning: a value may have
-//! been there for a moment in between. So the state at the beginning of each read in progress is
-//! kept, with the events since; when the read returns, these are gone through again. What is over
-//! is forgotten, and a key where nothing is in progress takes up next to nothing, so memory
-//! depends on what is in progress, and on indeterminate operations, not on the history's length.
+//! A read's result is known only at its return but constrains its whole interval. The checker therefore snapshots the
+//! state at each read's invocation and replays the later events when the read returns. Completed operations are
+//! discarded and idle keys are tiny, so memory depends on in-flight and indeterminate operations, not on the history's
+//! length.
 //!
-//! The verdict after each return is that of [`super::check`] on the history so far, with what is
-//! in progress pending.
+//! After each return, the verdict equals that of [`super::check`] on the prefix, with in-flight operations treated as
+//! pending.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,67 +16,66 @@ use duress_core::history::registers::{Action, PENDING};
 use super::frontier::{Frontier, Meter};
 use super::incremental::Snapshot;
 
-/// How many operations on one key can be in progress at once.
+/// The maximum number of concurrent operations per key.
 const SLOTS: usize = 64 * WORDS;
 const WORDS: usize = 4;
 
-/// While a read is in progress this many events of its key are kept at most. If it takes longer,
-/// its result is not judged.
+/// The maximum number of events buffered per key for an in-flight read. A longer read is not checked.
 const MOST_EVENTS: usize = 1 << 14;
 
-/// An operation's end that leaves no order: its return, or that it turns out to have failed.
+/// A completion, successful or failed, that makes the history non-linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// On which register.
+    /// The register's key.
     pub key: u32,
-    /// The operation's number among all that were invoked, from 0.
+    /// The operation's index in invocation order, starting at 0.
     pub operation: u64,
 }
 
-/// What is known of one register's history so far.
+/// The verdict on one register's history so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// There is an order.
+    /// Linearizable.
     Valid,
-    /// There is none.
+    /// Not linearizable.
     Invalid(Violation),
-    /// Too much was in progress, or its budget ran out. It isn't followed any more.
+    /// The key exceeded its concurrency limit or budget and is no longer checked.
     Undecided,
 }
 
-/// Judges the registers of a growing history.
+/// Checks the registers of a growing history.
 pub struct Online {
     initial: u32,
     budget: Budget,
     keys: BTreeMap<u32, Key>,
-    /// The processes' operations in progress: keys and places in [`Active::ops`].
+    /// Each process's in-flight operation, as a key and an index into [`Active::ops`].
     open: BTreeMap<u64, (u32, u32)>,
     invoked: u64,
     unjudged: u64,
-    /// To be used again.
+    /// A pool of reusable key states.
     spare: Vec<Active>,
 }
 
 /// One register.
 enum Key {
-    /// Nothing is in progress, or pending: the values that it may hold.
+    /// No in-flight or pending operations. Holds the possible values.
     Idle(Vec<u32>),
-    /// Something is.
+    /// Some operations are in flight or pending.
     Active(Box<Active>),
     Invalid(Violation),
     Undecided,
 }
 
-/// An operation that is in progress, or over but still needed.
+/// An operation that is in flight, or completed but still needed for replay.
 #[derive(Clone)]
 struct Op {
     /// `None`: a read in progress.
     action: Option<Action>,
     slot: u32,
     number: u64,
-    /// It is over and had no effect.
+    /// Whether the operation completed without effect.
     void: bool,
-    /// Of a read in progress: how things were at its beginning, and how many events there had been.
+    /// For an in-flight read, the state and event count at its invocation.
     start: Option<(Snapshot<WORDS>, u64)>,
 }
 
@@ -86,9 +83,9 @@ struct Op {
 enum Event {
     Call(u32),
     Return(u32),
-    /// It failed.
+    /// The operation failed.
     Void(u32),
-    /// Its end will never be known.
+    /// The operation is indeterminate.
     Pending(u32),
 }
 
@@ -97,9 +94,9 @@ struct Active {
     ops: Vec<Option<Op>>,
     free_ops: Vec<u32>,
     free_slots: Vec<u32>,
-    /// What happened since the first of the reads in progress began.
+    /// The events since the invocation of the oldest in-flight read.
     events: VecDeque<Event>,
-    /// How many events were before those.
+    /// The number of events dropped from the front of `events`.
     forgotten: u64,
     in_progress: usize,
     numbers: BTreeMap<u32, u32>,
@@ -110,14 +107,14 @@ struct Active {
 }
 
 impl Online {
-    /// Registers that all hold `initial` at first. The budget's time is for each event, its memory
-    /// for each key; a key that needs more is undecided from then on.
+    /// Creates a checker whose registers start at `initial`. The time budget is per event and the memory budget per
+    /// key. A key that exceeds either becomes undecided.
     pub fn new(initial: u32, budget: Budget) -> Online {
         let (keys, open, spare) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         Online { initial, budget, keys, open, invoked: 0, unjudged: 0, spare }
     }
 
-    /// A process begins an operation; it must have none in progress. The operation's number.
+    /// Records an invocation and returns its index. The process must have no operation in flight.
     pub fn invoke(&mut self, process: u64, key: u32, op: RegisterOp<u32>) -> u64 {
         let number = self.invoked;
         self.invoked += 1;
@@ -133,7 +130,7 @@ impl Online {
         let action = match op {
             RegisterOp::Read => None,
             RegisterOp::Write(to) => Some(Action::Write(active.number(to))),
-            // Where it takes effect it changes nothing, like a read.
+            // A CAS that leaves the value unchanged is a read.
             RegisterOp::Cas { from, to } if from == to => Some(Action::Read(active.number(from))),
             RegisterOp::Cas { from, to } => Some(Action::Cas { from: active.number(from), to: active.number(to) }),
         };
@@ -147,20 +144,19 @@ impl Online {
         number
     }
 
-    /// A process's operation has taken effect; `seen` is what a read returned. The violation that
-    /// this makes, if there was none on this key before.
+    /// Records a successful completion; `seen` is a read's result. Returns the resulting violation if it is the key's
+    /// first.
     pub fn ok(&mut self, process: u64, seen: Option<u32>) -> Option<Violation> {
         self.end(process, Event::Return, seen)
     }
 
-    /// A process's operation did not take effect and never will; a cas that didn't match, too: that
-    /// the value differed is not judged. The violation that this makes: others may have been
-    /// explained by this operation's effect only.
+    /// Records a definite failure, including a CAS mismatch, which is not itself checked. Returns a violation if other
+    /// operations depended on this one's effect.
     pub fn fail(&mut self, process: u64) -> Option<Violation> {
         self.end(process, Event::Void, None)
     }
 
-    /// A process's operation may or may not take effect at any time; it will never be known.
+    /// Records an indeterminate completion: the operation may take effect at any time, or never.
     pub fn info(&mut self, process: u64) {
         self.end(process, Event::Pending, None);
     }
@@ -194,7 +190,7 @@ impl Online {
         None
     }
 
-    /// What is known of a register.
+    /// The current verdict on a register.
     pub fn state(&self, key: u32) -> State {
         match self.keys.get(&key) {
             Some(Key::Invalid(violation)) => State::Invalid(*violation),
@@ -208,8 +204,7 @@ impl Online {
         self.keys.iter().filter(|(_, known)| matches!(known, Key::Undecided)).map(|(key, _)| *key)
     }
 
-    /// How many reads were not judged, because too much happened while they were in progress, or
-    /// they returned nothing.
+    /// The number of reads left unchecked because they overlapped too many events or returned no value.
     pub fn unjudged(&self) -> u64 {
         self.unjudged
     }
@@ -232,10 +227,10 @@ impl Online {
     }
 }
 
-/// Why a key is no longer followed.
+/// The reason why a key is no longer checked.
 enum Stop {
     Budget,
-    /// At the return of this operation.
+    /// The history became non-linearizable at this operation's return.
     NoOrder(u64),
 }
 
@@ -259,7 +254,7 @@ impl Default for Active {
 }
 
 impl Active {
-    /// Begins where a register may hold one of these values.
+    /// Resets the state to these possible register values.
     fn start(&mut self, values: &[u32]) {
         self.ops.clear();
         self.free_ops.clear();
@@ -286,7 +281,7 @@ impl Active {
         held
     }
 
-    /// A value's number.
+    /// Interns a value.
     fn number(&mut self, value: u32) -> u32 {
         if let Some(number) = self.numbers.get(&value) {
             return *number;
@@ -301,7 +296,7 @@ impl Active {
         number
     }
 
-    /// Frees the numbers of values that nothing speaks of any more, now and then.
+    /// Periodically frees the IDs of unreferenced values.
     fn sweep_if_due(&mut self) {
         if self.numbers.len() < self.sweep_at {
             return;
@@ -339,7 +334,7 @@ impl Active {
         place
     }
 
-    /// Notes what happened, if it may have to be gone through again.
+    /// Buffers an event for as long as it may be replayed.
     fn note(&mut self, event: Event) {
         self.events.push_back(event);
         let first = |active: &Active| {
@@ -353,7 +348,7 @@ impl Active {
                 op.start.take_if(|(_, at)| *at == oldest);
             }
         }
-        // Looking for the first costs something, so not every time.
+        // Amortize the scan for the oldest read.
         let is_time = (self.forgotten + self.events.len() as u64).is_multiple_of(16);
         if !is_time && self.events.len() > 1 && self.has_starts() {
             return;
@@ -374,7 +369,7 @@ impl Active {
         self.ops.iter().flatten().any(|op| op.start.is_some())
     }
 
-    /// Whether it was judged.
+    /// Completes an operation. Returns whether it was checked.
     fn end(&mut self, op: u32, how: Event, seen: Option<u32>, meter: &mut Meter) -> Result<bool, Stop> {
         let seen = seen.map(|value| self.number(value));
         let Some(what) = self.ops[op as usize].as_mut() else { return Ok(false) };

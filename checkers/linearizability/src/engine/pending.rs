@@ -1,5 +1,5 @@
-//! Pending operations: what may take effect at any time after its call, or never. Identical ones
-//! are one class, and a configuration only says how many of each class it has used.
+//! Pending (indeterminate) operations, which may take effect at any time after invocation, or never. Identical
+//! operations form a class, and a configuration only counts how many of each class it has consumed.
 
 use duress_core::history::registers::Action;
 
@@ -7,28 +7,28 @@ use duress_core::history::registers::Action;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Class {
     pub(super) action: Action,
-    /// Tells it from all other classes of the search.
+    /// The class's unique ID within the search.
     pub(super) serial: u32,
-    /// How many of them have been called.
+    /// The number of members invoked so far.
     pub(super) called: u16,
-    /// The last event at which it can be of use.
+    /// The last event at which the class is useful.
     pub(super) until: u32,
 }
 
-/// How it is kept track of which pending operations were used. Most configurations of a search that gets out of hand
-/// differ in nothing else, and it seldom matters: so the answer is first bounded from both sides.
+/// How consumed pending operations are tracked. In an exploding search, most configurations differ only in these
+/// counts, which rarely matter, so the result is first bounded from both sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Accounting {
-    /// Of configurations that are alike otherwise only one is kept, which has used fewest. As far as this gets there
-    /// is an order.
+    /// Among otherwise equal configurations, keep only one that consumed the fewest. Any prefix reached is
+    /// linearizable.
     Thrifty,
-    /// Nothing is ever used up. Where this gets stuck there is no order.
+    /// Pending operations are never consumed. Any failure is a real violation.
     Generous,
-    /// As it is.
+    /// Track exact counts.
     Exact,
 }
 
-/// The classes that can still be of use, and the multisets of used ones, numbered; 0 is empty.
+/// The live classes and the interned multisets of consumed operations. ID 0 is the empty multiset.
 pub(super) struct Pending {
     pub(super) classes: Vec<Option<Class>>,
     pub(super) accounting: Accounting,
@@ -38,7 +38,7 @@ pub(super) struct Pending {
     sums: Vec<u32>,
     /// The length of a row.
     width: usize,
-    /// For each multiset and class the multiset with one more, if it came up before.
+    /// Caches the result of adding one member of a class to a multiset.
     more: Vec<u32>,
     /// Open addressing: multisets by their rows; the length is a power of two.
     table: Vec<u32>,
@@ -64,7 +64,7 @@ impl Pending {
         pending
     }
 
-    /// Forgets everything.
+    /// Clears all classes and multisets.
     pub(super) fn reset(&mut self) {
         self.classes.clear();
         self.serials = 0;
@@ -76,19 +76,19 @@ impl Pending {
         self.rows.len() * 4 + (self.more.len() + self.sums.len()) * 8 + self.table.len() * 4
     }
 
-    /// How many multisets have come up.
+    /// The number of interned multisets.
     #[inline]
     pub(super) fn multisets(&self) -> usize {
         self.sums.len()
     }
 
-    /// Whether there are any classes.
+    /// Whether there are no classes.
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.classes.is_empty()
     }
 
-    /// One more operation was called. The serial number of its class.
+    /// Records an invocation and returns the serial number of its class.
     pub(super) fn call(&mut self, action: Action, until: u32) -> u32 {
         if let Some(class) = self.classes.iter_mut().flatten().find(|class| class.action == action) {
             class.called = class.called.saturating_add(1);
@@ -111,13 +111,13 @@ impl Pending {
         &self.rows[used as usize * self.width..][..self.width]
     }
 
-    /// Whether `used` leaves one of a class.
+    /// Whether `used` leaves a member of the class unconsumed.
     #[inline]
     pub(super) fn left(&self, used: u32, class: usize) -> bool {
         self.classes[class].is_some_and(|known| self.row(used)[class] < known.called)
     }
 
-    /// `used` and one more of a class.
+    /// The multiset `used` plus one member of the class.
     #[inline]
     pub(super) fn with(&mut self, used: u32, class: usize) -> u32 {
         if self.accounting == Accounting::Generous {
@@ -134,19 +134,19 @@ impl Pending {
         self.more[place]
     }
 
-    /// Whether `a` has no more than `b` of any class, or counts as if it had.
+    /// Whether `a` is a sub-multiset of `b` under the current accounting.
     #[inline]
     pub(super) fn no_more(&self, a: u32, b: u32) -> bool {
         if self.accounting == Accounting::Thrifty {
             return self.sums[a as usize] <= self.sums[b as usize];
         }
-        // All counts are compared, so that the processor can do it at once.
+        // Compare without short-circuiting, so that the loop vectorizes.
         let more = || self.row(a).iter().zip(self.row(b)).fold(false, |more, (a, b)| more | (a > b));
         a == b || a == 0 || !more()
     }
 
-    /// Drops the classes that can't be of use after an event. Whether there were any; then each
-    /// multiset in use has to be [`Pending::moved`].
+    /// Drops the classes that are useless from `now` on. If this returns true, pass every live multiset through
+    /// [`Pending::moved`].
     pub(super) fn expire(&mut self, now: u32) -> bool {
         let mut any = false;
         for class in &mut self.classes {
@@ -158,7 +158,7 @@ impl Pending {
         any
     }
 
-    /// An empty store with the same classes, and the one that it replaces.
+    /// Clears the multisets, keeping the classes, and returns the old rows.
     pub(super) fn renew(&mut self) -> Rows {
         let rows = Rows { rows: std::mem::take(&mut self.rows), width: self.width };
         while self.classes.last().is_some_and(Option::is_none) {
@@ -168,7 +168,7 @@ impl Pending {
         rows
     }
 
-    /// A multiset of before [`Pending::renew`], without the classes that are gone.
+    /// Re-interns a multiset from before [`Pending::renew`], omitting dropped classes.
     pub(super) fn moved(&mut self, old: &Rows, used: u32) -> u32 {
         if used == 0 {
             return 0;
@@ -208,7 +208,7 @@ impl Pending {
         self.settle();
     }
 
-    /// The number of the multiset in the last row, which is dropped if there is one like it.
+    /// Interns the last row, dropping it if it is a duplicate, and returns its ID.
     fn settle(&mut self) -> u32 {
         let last = self.rows.len() / self.width - 1;
         let mut at = hash(&self.rows[last * self.width..]) & (self.table.len() - 1);
@@ -238,7 +238,7 @@ impl Pending {
     }
 }
 
-/// Multisets that have to be moved.
+/// Multisets awaiting migration.
 pub(super) struct Rows {
     rows: Vec<u16>,
     width: usize,

@@ -1,6 +1,5 @@
-//! From one key's operations to a small problem: their events in order, values numbered from 0,
-//! what can't matter left out, cheap refutations found on the way. One pass, and memory that is
-//! used again for the next key.
+//! Preprocesses one key's operations in a single pass with reusable buffers: orders the events, interns values, drops
+//! irrelevant operations and detects trivial violations.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,21 +19,21 @@ pub(super) type Event = u32;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Op {
     pub(super) action: Action,
-    /// Its place among the problem's events.
+    /// The invocation's position among the problem's events.
     pub(super) call: u32,
-    /// Its place among the problem's events, or [`PENDING`].
+    /// The return's position among the problem's events, or [`PENDING`].
     pub(super) ret: u32,
-    /// While it is in progress no other operation has this slot. None if pending.
+    /// A slot that is unique among in-flight operations; `u32::MAX` if pending.
     pub(super) slot: u32,
 }
 
-/// What is known of a value. Places here count from 1: 0 is before everything.
+/// Usage of one value. Positions start at 1; 0 precedes all events.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Value {
-    /// A setter of it was called; the initial value is there from the start.
+    /// Whether a writer of the value has been invoked. Always true for the initial value.
     set: bool,
-    /// The last return of an operation that needs it to be there: by seeing it, by seeing that
-    /// another isn't, or by way of a pending cas from it.
+    /// The last return that may depend on the value: by reading it, by observing a mismatch with another, or through a
+    /// pending CAS from it.
     pub(super) needed: u32,
     /// The first return of an operation that sees or sets it, or [`PENDING`]; only if values are
     /// unique.
@@ -48,7 +47,7 @@ pub(super) struct Value {
 pub(super) struct Problem {
     /// In the order of their calls.
     pub(super) ops: Vec<Op>,
-    /// Which operation of the history each is.
+    /// Each operation's index in the history.
     pub(super) ids: Vec<u32>,
     /// Calls (an operation times two) and returns (one more), in order.
     pub(super) events: Vec<Event>,
@@ -56,23 +55,23 @@ pub(super) struct Problem {
     pub(super) initial: u32,
     /// How many operations return.
     pub(super) completed: usize,
-    /// How many slots there are: the most operations with a return that are in progress at once.
+    /// The slot count: the peak concurrency among operations that return.
     pub(super) widest: usize,
     /// Whether some operations have no return.
     pub(super) pending: bool,
-    /// The first operation to return that saw what nobody can have set.
+    /// The first operation to return a value that cannot have been written.
     pub(super) refuted: Option<u32>,
     /// Nothing but reads and writes, and no two writes of one value, the initial one included.
     pub(super) unique: bool,
     /// Values in the order of their first returns; only if they are unique.
     pub(super) by_return: Vec<u32>,
     numbers: Values,
-    /// What is in progress, as returns and operations: the first to return, and the others.
+    /// In-flight operations, packed as (return, index): the earliest to return, and a heap of the rest.
     first: u64,
     others: BinaryHeap<Reverse<u64>>,
     free: Vec<u32>,
     pending_cas: Vec<(u32, u32)>,
-    /// The last return of an operation that saw that a value wasn't there.
+    /// The last return of an operation that observed a mismatch.
     differs: u32,
 }
 
@@ -83,8 +82,7 @@ type RegisterEntry = Entry<RegisterOp<u32>, RegisterRet<u32>>;
 const IDLE: u64 = u64::MAX;
 
 impl Problem {
-    /// Makes this the problem of some records: `records` gives them, twice if they are not in the
-    /// order of their invocations.
+    /// Rebuilds the problem. Calls `records` a second time if they are not in invocation order.
     pub(super) fn fill<I: Iterator<Item = Record>>(&mut self, initial: u32, records: impl Fn() -> I) {
         if !self.fill_sorted(initial, records()) {
             let mut sorted: Vec<Record> = records().collect();
@@ -113,7 +111,7 @@ impl Problem {
             if self.refuted.is_none() {
                 self.call(&record);
             } else if record.returned != PENDING {
-                // Only to be counted.
+                // After a refutation, operations are only counted.
                 self.completed += 1;
             }
         }
@@ -154,7 +152,7 @@ impl Problem {
         });
         let at = self.events.len() as u32;
         let action = match action {
-            // Where it took effect it changed nothing, like a read.
+            // A CAS that leaves the value unchanged is a read.
             Action::Cas { from, to } if from == to => Action::Read(from),
             action => action,
         };
@@ -198,7 +196,7 @@ impl Problem {
         self.events.push(op * 2);
     }
 
-    /// What is the first to return does.
+    /// Processes the earliest outstanding return.
     #[inline]
     fn returns(&mut self) {
         let op = self.first as u32;
@@ -229,12 +227,12 @@ impl Problem {
         }
     }
 
-    /// What is needed is needed before a pending cas that leads there, too.
+    /// Propagates `needed` backwards through pending CAS operations.
     fn spread_needs(&mut self) {
         if !self.pending {
             return;
         }
-        // That a value isn't there can be seen of every other value.
+        // Any other value can explain a mismatch.
         if self.differs > 0 {
             self.values.iter_mut().for_each(|value| value.needed = value.needed.max(self.differs));
         }
@@ -249,16 +247,15 @@ impl Problem {
         }
     }
 
-    /// Until when, among the events, a pending operation can be of use: as long as what it sets is
-    /// needed. Take one that is not away from any order: those between it and the next change
-    /// still have their results. `None` if it never is.
+    /// The last event at which a pending operation's value is needed, or `None` if it never is. Removing an unneeded
+    /// operation from a linearization changes no result.
     pub(super) fn useful_until(&self, op: &Op) -> Option<u32> {
         let (Action::Write(to) | Action::Cas { to, .. }) = op.action else { return None };
         let needed = self.values[to as usize].needed;
         (needed > op.call + 1).then(|| needed - 1)
     }
 
-    /// The operations that can matter as entries of the general search, and which each is.
+    /// The relevant operations as entries of the general search, with their indices.
     pub(super) fn entries(&self) -> (Vec<RegisterEntry>, Vec<usize>) {
         let entry = |op: &Op| {
             let (what, ret) = match op.action {

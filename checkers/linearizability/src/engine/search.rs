@@ -1,11 +1,13 @@
-//! The forward search: a problem's events, one after the other, on a [`Frontier`].
+//! The forward search, which feeds a problem's events to a [`Frontier`].
 //!
-//! Pending operations are what makes it hard, so with them it goes in passes, the cheapest first:
+//! Pending operations make the search expensive, so with them it runs in passes, cheapest first:
 //!
-//! 1. [Thrifty](Accounting::Thrifty), and [hasty](Frontier::hasty). Where that gets stuck it begins again, without haste
-//!    for twice as long: pending operations are scarcest at first. An order that it finds is one.
-//! 2. [Generous](Accounting::Generous), as far as the first got. If that gets stuck there too, there is no order.
-//! 3. Exact.
+//! 1. An [under-approximation](Accounting::Thrifty) that uses pending operations [lazily](Frontier::hasty). On failure
+//!    it restarts and uses them eagerly over twice the prefix reached, because they are scarcest early on. Any
+//!    linearization it finds is valid.
+//! 2. An [over-approximation](Accounting::Generous), up to the first pass's failure. Failing there too proves a
+//!    violation.
+//! 3. The exact search.
 
 use duress_core::history::registers::PENDING;
 
@@ -14,8 +16,7 @@ use super::pending::Accounting;
 use super::prepare::Problem;
 use crate::search::Outcome;
 
-/// A search of one problem that may be interrupted and continued, with masks as wide as need be,
-/// and memory that is used again for the next problem.
+/// A resumable search that picks the narrowest sufficient mask and reuses its buffers.
 #[derive(Default)]
 pub(super) struct Search {
     one: Option<Box<Run<1>>>,
@@ -25,8 +26,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Searches from the start. `None` if there are no masks so wide. An order is only given if
-    /// `certify`.
+    /// Searches from the start. Returns `None` if no mask is wide enough. Produces a linearization only with `certify`.
     pub(super) fn run(&mut self, problem: &Problem, meter: &mut Meter, certify: bool) -> Option<Outcome> {
         Some(match problem.widest.div_ceil(64) {
             0 | 1 => start(&mut self.one, problem, meter, certify),
@@ -68,7 +68,7 @@ struct Run<const N: usize> {
     /// How many operations have returned.
     returned: usize,
     next_expiry: u32,
-    /// Up to so many returns an earlier pass has found an order.
+    /// The number of returns that an earlier pass linearized.
     proven: usize,
     certify: bool,
 }
@@ -101,7 +101,8 @@ impl<const N: usize> Run<N> {
         }
     }
 
-    /// Goes on through the events. `None`: generosity has led further than what is proven, which says nothing.
+    /// Continues the current pass. Returns `None` if the over-approximation passes the verified prefix, which is
+    /// inconclusive.
     fn pass(&mut self, problem: &Problem, meter: &mut Meter) -> Option<Outcome> {
         let (hasty_after, furthest) = match self.frontier.pending.accounting {
             Accounting::Thrifty => (2 * self.proven, usize::MAX),
@@ -113,7 +114,7 @@ impl<const N: usize> Run<N> {
             let op = event / 2;
             let what = &problem.ops[op as usize];
             if event % 2 == 0 {
-                // Alone, it takes effect here, or there is no order unless something pending helps.
+                // An operation that overlaps no other must take effect here, unless a pending operation helps.
                 if what.ret == self.at as u32 + 1
                     && let Some(held) = self.frontier.settled()
                     && let Some(after) = what.action.of(*held)
@@ -187,7 +188,7 @@ mod tests {
         }
         let (thrifty, generous, exact) = (Accounting::Thrifty, Accounting::Generous, Accounting::Exact);
         for way in [(thrifty, true), (generous, false), (exact, true), (exact, false)] {
-            assert!(decided.contains(&way), "no history was decided so: {way:?}");
+            assert!(decided.contains(&way), "no history covers this case: {way:?}");
         }
     }
 }

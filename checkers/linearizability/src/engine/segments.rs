@@ -1,9 +1,8 @@
-//! A long history of one register, cut where its value is certain, so that all cores can work on it.
+//! Splits a long single-register history at points where the value is known, for parallel checking.
 //!
-//! Take a read that overlaps nothing but reads of the same value. In every order the register holds that value all the
-//! while, and those reads may as well take effect then. So the history has an order if and only if the operations up to
-//! that read have one, and those from that read on have one that begins with its value. After a write of unknown outcome
-//! there is no such read any more.
+//! Consider a read that overlaps only reads of the same value. In every linearization the register holds that value
+//! throughout, and those reads can take effect then. The history is therefore linearizable exactly if the prefix up to
+//! the read is, and the suffix is when started from that value. No such read exists after an indeterminate write.
 
 use duress_checker_api::Deadline;
 use duress_core::history::registers::{Action, History, PENDING};
@@ -13,29 +12,29 @@ use super::key_search::{Judge, rename};
 use super::{KeyAnswer, MEMORY_SHARES};
 use crate::search::Outcome;
 
-/// How many operations a piece has at least. What is made of so many stays in the processor's cache.
+/// The minimum number of operations per segment, chosen so that the search data fits in the CPU cache.
 pub(super) const LENGTH: usize = 2_048;
 
-/// Where a piece begins, and with which value.
+/// A segment's start index and initial value.
 #[derive(Clone, Copy)]
 struct Cut {
     at: usize,
     value: u32,
 }
 
-/// Judges a history of one key, and gives no order. Pieces of at least `length` operations are searched in parallel;
-/// from the first that is not found valid the rest is searched as one, with all the memory.
+/// Checks a single-key history without producing a linearization. Segments of at least `length` operations are searched
+/// in parallel. From the first that is not found valid, the rest is searched as one with the full memory budget.
 pub(super) fn judge(history: &History, length: usize, deadline: Deadline, memory_bytes: usize) -> KeyAnswer {
     let (operations, cuts) = (&history.operations, cuts(history, length));
-    let is_valid = |judge: &mut Judge, ends: &[Cut]| {
-        let answer = judge.operations(ends[0].value, &operations[ends[0].at..=ends[1].at]);
+    let is_valid = |checker: &mut Judge, ends: &[Cut]| {
+        let answer = checker.operations(ends[0].value, &operations[ends[0].at..=ends[1].at]);
         matches!(answer.outcome, Outcome::Linearizable { .. })
     };
-    let judge = || Judge::new(deadline, memory_bytes / MEMORY_SHARES, false);
+    let new_checker = || Judge::new(deadline, memory_bytes / MEMORY_SHARES, false);
     let Cut { at, value } = cuts[match cuts.len() - 1 {
         // Not worth starting threads.
         0 | 1 => 0,
-        last => cuts.par_windows(2).map_init(judge, is_valid).position_first(|valid| !valid).unwrap_or(last),
+        last => cuts.par_windows(2).map_init(new_checker, is_valid).position_first(|valid| !valid).unwrap_or(last),
     }];
     let mut answer = Judge::new(deadline, memory_bytes, false).operations(value, &operations[at..]);
     let completed = operations[..at].iter().filter(|operation| operation.returned != PENDING).count();
@@ -54,7 +53,7 @@ fn cuts(history: &History, length: usize) -> Vec<Cut> {
     if !operations.is_sorted_by_key(|operation| operation.invoked) {
         return cuts;
     }
-    // Operations that do the same, one after the other; and the last return before them.
+    // Iterate over runs of identical actions, tracking the latest return before each run.
     let (mut from, mut returned, mut earliest) = (0, 0, length);
     for same in operations.chunk_by(|one, next| one.action == next.action) {
         let next = operations.get(from + same.len()).map_or(PENDING, |next| next.invoked);
@@ -101,7 +100,7 @@ mod tests {
                 cut[0] += usize::from(cuts(&history, 1).len() > 2);
                 continue;
             };
-            // What was called by the return that is blamed has no order, even if the rest of it never returns.
+            // The prefix up to the reported return must be invalid even with its in-flight operations pending.
             let end = history.operations[stuck].returned;
             let mut so_far: Vec<_> = history.operations.iter().filter(|op| op.invoked < end).copied().collect();
             so_far.iter_mut().filter(|op| op.returned > end).for_each(|op| op.returned = PENDING);

@@ -9,7 +9,7 @@ pub(super) struct Record {
     pub(super) action: Action,
     pub(super) invoked: u32,
     pub(super) returned: u32,
-    /// Its index in the history.
+    /// The operation's index in the history.
     pub(super) id: u32,
 }
 
@@ -43,7 +43,7 @@ impl Record {
     }
 }
 
-/// A [`Record`] in twenty bytes, of which all zeros is one, so that memory comes zeroed.
+/// A [`Record`] in 20 bytes. All-zero is valid, which permits zeroed allocation.
 type Packed = [u32; 5];
 
 /// Operations by key; within a key in the order of the history.
@@ -73,7 +73,7 @@ pub(super) fn by_key(history: &History) -> Sorted {
 }
 
 impl Piece {
-    /// Of a part of a history whose first operation has the index `from`.
+    /// Sorts a chunk whose first operation has index `from`.
     fn of(operations: &[Operation], from: usize, keys: u32) -> Piece {
         let mut starts = vec![0u32; keys as usize + 2];
         for operation in operations {
@@ -82,8 +82,8 @@ impl Piece {
         for key in 2..starts.len() {
             starts[key] += starts[key - 1];
         }
-        // The start of each key's records is kept one place further on: moved along while they are
-        // put in place, it ends where the next key's is wanted.
+        // Each key's start offset is stored one slot to the right. Advancing it during insertion leaves the next key's
+        // start offset in that slot.
         let mut records = vec![[0; 5]; operations.len()];
         for (n, operation) in operations.iter().enumerate() {
             let place = &mut starts[operation.key as usize + 1];

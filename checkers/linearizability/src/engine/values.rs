@@ -1,6 +1,6 @@
-//! The values of one key, numbered from 0 in the order in which they come up.
+//! Assigns dense IDs to one key's values, in order of first use.
 
-/// A table that is used again for the next key.
+/// An interning table that is reused across keys.
 #[derive(Default)]
 pub(super) struct Values {
     /// Open addressing; the length is a power of two.
@@ -32,7 +32,7 @@ impl Values {
         }
     }
 
-    /// A value's number; new values get the next one.
+    /// Returns a value's ID, assigning the next one if the value is new.
     #[inline]
     pub(super) fn number(&mut self, value: u32) -> u32 {
         let mask = self.table.len() - 1;

@@ -1,23 +1,22 @@
-//! Is an order a linearization? Linear in its length, and knows nothing of how it was found.
+//! Verifies a linearization in linear time, independently of the search.
 
 use duress_core::history::registers::{Action, History, PENDING};
 
-/// Why an order is no linearization of a key's operations.
+/// The reason why an order is not a linearization of a key's operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// This operation is not one of the key's, or comes twice.
+    /// The operation belongs to another key or appears twice.
     Stray(usize),
-    /// This operation returned before one was invoked that comes earlier in the order.
+    /// The operation returned before an earlier one in the order was invoked.
     Late(usize),
-    /// This operation did not do here what it did.
+    /// The operation's recorded result is impossible at this position.
     Result(usize),
     /// This operation returned and isn't in the order.
     Missing(usize),
 }
 
-/// Accepts an order (indices of operations) of one key's operations if every operation that
-/// returned is in it once, each gives its result, and none comes after one that was invoked after
-/// its return.
+/// Verifies that `order` (operation indices) contains each completed operation of `key` once, reproduces every result
+/// and respects real-time order.
 pub fn verify(history: &History, key: u32, order: &[usize]) -> Result<(), Flaw> {
     let mut seen = vec![false; history.operations.len()];
     let mut latest_call = 0;

@@ -1,21 +1,21 @@
-//! The events before a return as a history by itself, which may have begun in any way.
+//! Extracts the events before a return as a standalone history with an arbitrary initial state.
 //!
-//! What is wrong with a history mostly shows within a few operations. Take an order of the whole and cut it where the
-//! window begins. Some of the operations that are in progress there have taken effect, and the register holds something.
-//! So the window gets a prelude of writes, all at once: one for each of those operations, of the value that it needs, and one
-//! for each value that may be held. The operations that had taken effect can do so again among these. If the window has
-//! no order up to its last return, then, neither has the whole.
+//! Most violations involve only a few operations. Cut any linearization at the window's start: some in-flight
+//! operations have taken effect, and the register holds some value. The window therefore gets a prelude of concurrent
+//! writes: one of the value that each in-flight operation needs, and one of each possible register value. Operations
+//! that had already taken effect can do so again within the prelude. If the window is not linearizable up to its last
+//! return, neither is the whole history.
 
 use duress_core::history::registers::{Action, PENDING};
 
 use super::prepare::{Op, Problem};
 use super::sort::Record;
 
-/// A value that no operation of a problem speaks of. A window begins with it.
+/// A window's initial value, which no operation uses.
 pub(super) const OTHER: u32 = u32::MAX;
 
-/// The operations that may take effect between two events, in the order of their calls, after the prelude. Their ids are
-/// their places in the problem. O(n).
+/// The prelude and the operations that may take effect between two events, in invocation order. IDs are indices into
+/// the problem. O(n).
 pub(super) fn of(problem: &Problem, from: u32, to: u32) -> Vec<Record> {
     let called = &problem.ops[..problem.ops.partition_point(|op| op.call < to)];
     let within = || (0..).zip(called).filter(|(_, op)| op.ret >= from);
@@ -27,7 +27,7 @@ pub(super) fn of(problem: &Problem, from: u32, to: u32) -> Vec<Record> {
             was_set[to as usize] = true;
         }
     }
-    // To hold what nobody needs is as good as to hold OTHER.
+    // A value that no operation needs is equivalent to `OTHER`.
     let held = within().filter_map(|(_, op)| needs(op)).filter(|value| *value != OTHER);
     let held = held.filter(|value| std::mem::take(&mut was_set[*value as usize])).chain([OTHER]);
     let in_progress = within().filter(|(_, op)| op.call < from && op.ret != PENDING);

@@ -15,12 +15,12 @@ use duress_core::history::registers::Action;
 
 use super::prepare::{Problem, Value};
 
-/// An order of the problem's operations, or nothing if there is none. Empty unless `certify`.
-/// Linear in time, but for an order.
+/// Returns a linearization, or `None` if there is none. The order is empty unless `certify` is set. Linear time without
+/// `certify`.
 pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
     let zones = || problem.by_return.iter().map(|value| (*value, problem.values[*value as usize]));
-    // Of the latest forward zone. An earlier one ends before this one starts, so it can't hold what
-    // returns first after that.
+    // The bounds of the latest forward zone. Earlier ones end before it starts, so they cannot contain a later first
+    // return.
     let (mut start, mut end) = (0, 0);
     for (_, zone) in zones() {
         if zone.first_return < zone.last_call {
@@ -37,7 +37,7 @@ pub(super) fn order(problem: &Problem, certify: bool) -> Option<Vec<usize>> {
     }
     let forward: Vec<(u32, u32)> =
         zones().filter(|(_, z)| z.first_return < z.last_call).map(|(_, z)| (z.first_return, z.last_call)).collect();
-    // Where each cluster is placed: a backward one at its last call, or after what it starts in.
+    // A backward cluster goes at its last call, or after the forward zone that contains that call.
     let place = |(value, zone): (u32, Value)| {
         if zone.first_return < zone.last_call {
             return (zone.first_return, true, value);

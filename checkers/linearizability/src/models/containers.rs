@@ -4,20 +4,20 @@ use std::collections::VecDeque;
 
 use crate::search::SequentialSpec;
 
-/// Which element is taken next.
+/// The removal order of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Discipline {
-    /// The first that was put in.
+    /// First in, first out.
     Queue,
-    /// The last that was put in.
+    /// Last in, first out.
     Stack,
-    /// The smallest.
+    /// Smallest first.
     Priority,
-    /// The greatest. Elements are held as what they are below zero, so that the smallest of those is it.
+    /// Greatest first. Elements are stored complemented, so that the greatest sorts first.
     Greatest,
-    /// The one at the end that is asked for.
+    /// Either end, as requested.
     Deque,
-    /// Any.
+    /// Any order.
     Bag,
 }
 
@@ -26,52 +26,50 @@ pub enum Discipline {
 pub struct Container {
     discipline: Discipline,
     items: VecDeque<i64>,
-    /// Of a bag: removals whose result nobody saw. They never end, so they take their elements only when it must be empty.
+    /// A bag's indeterminate removals. They never return, so they are applied only when the bag must be empty.
     unseen: u32,
 }
 
 impl Container {
-    /// An empty one.
+    /// Creates an empty container.
     pub fn new(discipline: Discipline) -> Container {
         Container { discipline, items: VecDeque::new(), unseen: 0 }
     }
 
-    /// Its elements: in the order in which they were put in, or ascending where the smallest is
-    /// taken first, or where any may be.
+    /// The elements: ascending for priority queues and bags, otherwise in insertion order.
     pub fn items(&self) -> &VecDeque<i64> {
         &self.items
     }
 
-    /// Takes the element at a place among [`Container::items`], whatever the discipline says.
+    /// Removes the element at an index of [`Container::items`], regardless of the discipline.
     pub fn take(&mut self, at: usize) -> Option<i64> {
         self.items.remove(at)
     }
 }
 
-/// What can be asked of a container. Elements are numbers that stand for values; where the smallest
-/// is taken first they are the values.
+/// A container operation. Elements are interned IDs, or the values themselves in a priority queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerOp {
-    /// To put an element in, at the back where there are ends.
+    /// Inserts an element, at the back if the container has ends.
     Insert(i64),
-    /// To put an element in at the front.
+    /// Inserts an element at the front.
     InsertFront(i64),
-    /// To take the next element out, the front one of a deque.
+    /// Removes the next element, or the front of a deque.
     Remove,
-    /// To take the element at the back out.
+    /// Removes the back element.
     RemoveBack,
-    /// Which element is the next.
+    /// Reads the next element.
     Peek,
-    /// Which element is at the back.
+    /// Reads the back element.
     PeekBack,
 }
 
-/// What a container answers.
+/// The result of a container operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerRet {
-    /// It is in.
+    /// The element was inserted.
     Done,
-    /// The element that was taken or seen; `None`: there was none.
+    /// The removed or peeked element, or `None` if the container was empty.
     Taken(Option<i64>),
 }
 

@@ -2,27 +2,27 @@
 
 use crate::search::SequentialSpec;
 
-/// A counter and its count. Wide enough for any number of additions that fit in memory.
+/// A counter, wide enough for any history that fits in memory.
 ///
-/// If it has forgotten what that is, whoever reads it next says so.
+/// The flag marks an unknown count, which the next read determines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter(pub i128, bool);
 
-/// What can be asked of a counter.
+/// A counter operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterOp {
-    /// To count this, which may be negative.
+    /// Adds a possibly negative amount.
     Add(i64),
-    /// Its count.
+    /// Reads the count.
     Read,
-    /// To forget its count.
+    /// Makes the count unknown.
     Forget,
 }
 
-/// What a counter answers.
+/// The result of a counter operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterRet {
-    /// It was added.
+    /// The operation was applied.
     Done,
     /// The count.
     Count(i128),
@@ -34,7 +34,7 @@ impl SequentialSpec for Counter {
 
     fn invoke(&mut self, op: &CounterOp) -> CounterRet {
         match op {
-            // Whatever it is added to, nobody knows the sum.
+            // An unknown count stays unknown.
             CounterOp::Add(_) if self.1 => CounterRet::Done,
             CounterOp::Add(amount) => {
                 self.0 += i128::from(*amount);

@@ -8,23 +8,23 @@ use crate::search::SequentialSpec;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Text(pub String);
 
-/// What can be asked of a key.
+/// An operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvOp {
-    /// Its text.
+    /// Reads the string.
     Get,
-    /// To have this text.
+    /// Replaces the string.
     Put(SmolStr),
-    /// To have this at the end of its text.
+    /// Appends to the string.
     Append(SmolStr),
 }
 
-/// What a key answers.
+/// The result of a key-value operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvRet {
-    /// It is done.
+    /// The update was applied.
     Done,
-    /// Its text.
+    /// The string that was read.
     Text(SmolStr),
 }
 

@@ -2,20 +2,20 @@
 
 use crate::search::SequentialSpec;
 
-/// What a lock asks of those who take and release it.
+/// The ownership rules of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Discipline {
-    /// It is free or taken; anyone may release it.
+    /// Any process may release the lock.
     Anyone,
-    /// Only its holder may release it.
+    /// Only the holder may release the lock.
     Holder,
-    /// Its holder may take it again, and must release it as often.
+    /// The holder may reacquire the lock, and must release it once per acquisition.
     Reentrant,
-    /// Only its holder may release it, and each grant has a token above all earlier ones.
+    /// Only the holder may release the lock, and fencing tokens strictly increase.
     Fenced,
 }
 
-/// A lock and who holds it.
+/// The state of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lock {
     discipline: Discipline,
@@ -35,7 +35,7 @@ impl Lock {
         Lock { discipline, holder: Some(holder), depth: 1, last_token }
     }
 
-    /// Who holds it.
+    /// The process that holds the lock.
     pub fn holder(&self) -> Option<u64> {
         self.holder
     }
@@ -46,23 +46,23 @@ impl Lock {
     }
 }
 
-/// What can be asked of a lock. Processes are numbered.
+/// A lock operation, with the invoking process's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockOp {
-    /// To hold it.
+    /// Acquires the lock.
     Acquire(u64),
-    /// To hold it no longer.
+    /// Releases the lock.
     Release(u64),
 }
 
-/// What a lock answers.
+/// The result of a lock operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockRet {
-    /// It was done.
+    /// The operation succeeded.
     Done,
-    /// It is held, with this token.
+    /// The lock was granted with this token.
     Token(i64),
-    /// It can't be done now.
+    /// The operation is not possible in this state.
     Blocked,
 }
 
@@ -70,7 +70,7 @@ impl SequentialSpec for Lock {
     type Op = LockOp;
     type Ret = LockRet;
 
-    /// A grant of unknown token gets the lowest possible one, which leaves the most to others.
+    /// A grant with an unknown token gets the lowest possible one, which constrains later grants least.
     fn invoke(&mut self, op: &LockOp) -> LockRet {
         let owned = self.discipline != Discipline::Anyone;
         match *op {

@@ -6,23 +6,23 @@ use crate::search::SequentialSpec;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log(pub Vec<u32>);
 
-/// What can be asked of a log.
+/// A log operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LogOp {
-    /// To have this at its end.
+    /// Appends an element.
     Append(u32),
-    /// All its elements.
+    /// Reads all elements.
     Read,
-    /// Its element at an offset, from zero.
+    /// Reads the element at a zero-based offset.
     Get(u64),
 }
 
-/// What a log answers.
+/// The result of a log operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LogRet {
-    /// It is done; where isn't said.
+    /// Appended at an unreported offset.
     Done,
-    /// It is done, and this is its offset.
+    /// Appended at this offset.
     Offset(u64),
     /// The elements.
     Elements(Vec<u32>),

@@ -6,11 +6,11 @@ use duress_checker_api::values::NIL;
 
 use crate::search::SequentialSpec;
 
-/// Registers and what they hold.
+/// The values of a group of registers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MultiRegister {
     held: BTreeMap<u32, u32>,
-    /// Nobody knows what those hold that are not among them; otherwise it is `nil`.
+    /// Whether registers missing from the map are unknown rather than `nil`.
     unknown: bool,
 }
 
@@ -21,11 +21,11 @@ pub enum Step {
     Read(u32),
     /// Sets a register to a value.
     Write(u32, u32),
-    /// Has all hold what nobody knows.
+    /// Makes every register's value unknown.
     Forget,
 }
 
-/// What the steps of an operation saw: for each read the value, or `None` if it isn't known.
+/// The result of each read step, or `None` if unknown.
 pub type Seen = Vec<Option<u32>>;
 
 impl SequentialSpec for MultiRegister {
@@ -47,7 +47,7 @@ impl SequentialSpec for MultiRegister {
 
     fn is_valid_step(&mut self, op: &Vec<Step>, ret: &Seen) -> bool {
         if self.unknown {
-            // What is read of a register that nobody knows is what it held.
+            // The first read of an unknown register determines its value.
             let mut said = ret.iter();
             for step in op {
                 match step {

@@ -1,11 +1,11 @@
-//! The register that reads, writes and compare-and-sets are judged by.
+//! The sequential specification of a read/write/CAS register.
 
 use duress_checker_api::RegisterOp;
 use duress_core::history::Value;
 
 use crate::search::SequentialSpec;
 
-/// A register and what it holds.
+/// A register's value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Register<V = Value>(pub V);
 
@@ -16,14 +16,14 @@ impl Default for Register<Value> {
     }
 }
 
-/// What a register answers.
+/// The result of a register operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterRet<V = Value> {
-    /// It was set.
+    /// The value was written.
     Done,
-    /// It holds this.
+    /// The value that was read.
     Value(V),
-    /// It was not set, because it holds something else.
+    /// The CAS found a different value.
     Mismatch,
 }
 

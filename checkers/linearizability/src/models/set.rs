@@ -5,31 +5,31 @@ use std::sync::Arc;
 
 use crate::search::SequentialSpec;
 
-/// A set and its elements; and, if nobody knows what else was in it at first, what surely is not.
+/// A set's elements and, if its initial contents are unknown, the elements known to be absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Set(pub BTreeSet<u32>, Option<BTreeSet<u32>>);
 
-/// What can be asked of a set.
+/// A set operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SetOp {
-    /// To hold an element.
+    /// Adds an element.
     Add(u32),
-    /// To hold an element no longer.
+    /// Removes an element.
     Remove(u32),
-    /// Whether it holds an element.
+    /// Tests membership.
     Contains(u32),
-    /// All its elements.
+    /// Reads all elements.
     Read,
-    /// To hold what nobody knows.
+    /// Makes the contents unknown.
     Forget,
 }
 
-/// What a set answers.
+/// The result of a set operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetRet {
-    /// It is done; whether it changed anything isn't said.
+    /// Applied, without reporting whether the set changed.
     Done,
-    /// It is done, and this is whether it changed anything.
+    /// Applied; the flag reports whether the set changed.
     Changed(bool),
     /// Whether the element is there.
     Holds(bool),
@@ -74,7 +74,7 @@ impl SequentialSpec for Set {
 }
 
 impl Set {
-    /// Takes what a call says of what nobody knew yet.
+    /// Refines unknown contents with a call's result.
     fn learn(&mut self, op: &SetOp, ret: &SetRet) {
         let Some(absent) = &mut self.1 else { return };
         let held = match (op, ret) {

@@ -2,27 +2,27 @@
 
 use crate::search::SequentialSpec;
 
-/// A register, how often it was changed, and what it holds.
+/// A register whose version counts its updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versioned {
     version: i64,
     pub(crate) value: u32,
 }
 
-/// What can be asked of such a register.
+/// An operation on a versioned register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum VersionedOp {
-    /// What it holds.
+    /// Reads the version and value.
     Read,
-    /// To hold this.
+    /// Writes a value.
     Write(u32),
-    /// To hold the second if it holds the first.
+    /// Writes the second value if the register holds the first.
     Cas(u32, u32),
-    /// To be at this version, with this value: how it was at first.
+    /// Sets the initial version and value.
     Begin(i64, u32),
 }
 
-/// What it answers: whether it did it, its version then, and what it holds; `None` where that isn't said.
+/// An operation's success flag and the resulting version and value. Unreported fields are `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct VersionedRet {
     pub(crate) done: bool,

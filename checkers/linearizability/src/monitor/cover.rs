@@ -1,9 +1,8 @@
-//! When a container is surely not empty.
+//! Intervals during which a container is definitely non-empty.
 
 use super::Item;
 
-/// Who found the container empty although at every moment of their call something was surely
-/// inside.
+/// Finds a call that reported an empty container although some element was definitely present throughout.
 pub(super) fn nonempty(items: &[Item], empties: &[(usize, u64, u64)]) -> Option<(Vec<usize>, &'static str)> {
     if empties.is_empty() {
         return None;
@@ -29,8 +28,7 @@ pub(super) fn nonempty(items: &[Item], empties: &[(usize, u64, u64)]) -> Option<
     None
 }
 
-/// The fewest items that are surely inside, one after the other, from before one moment to after
-/// another; as far as there are such.
+/// The fewest items whose presence intervals cover `from..=to`, or as long a prefix of it as possible.
 pub(super) fn chain(items: &[Item], from: u64, to: u64) -> Vec<Item> {
     let mut solid: Vec<&Item> = items.iter().filter(|item| item.is_solid() && item.remove_from > from).collect();
     solid.sort_unstable_by_key(|item| item.insert_to);

@@ -1,20 +1,17 @@
-//! Containers judged without a search, in O(n log n), where every element is put in once.
+//! O(n log n) monitors for containers in which every element is inserted once.
 //!
-//! In the manner of Lee and Mathur, *Efficient Decrease-and-Conquer Linearizability Monitoring*
-//! (OOPSLA 2025): take away elements whose calls can be given a place whatever the others do,
-//! until none is left. For queues this comes down to the patterns of Bouajjani, Emmi, Enea and
-//! Hamza, *On Reducing Linearizability to State Reachability* (ICALP 2015).
+//! These follow Lee and Mathur, *Efficient Decrease-and-Conquer Linearizability Monitoring* (OOPSLA 2025): repeatedly
+//! remove elements whose calls can be linearized regardless of the others. For queues this reduces to the patterns of
+//! Bouajjani, Emmi, Enea and Hamza, *On Reducing Linearizability to State Reachability* (ICALP 2015).
 //!
-//! All of it is about when an element is *surely inside*: from the return of the call that put it
-//! in to the invocation of the one that took it out. An element whose two calls overlap is never
-//! surely inside, and can be put in and taken out at once.
+//! An element is *definitely present* from the return of its insertion to the invocation of its removal. If the two
+//! calls overlap, they can be linearized back to back.
 //!
-//! Calls whose end is not known: an insert happened if its element was taken, and may then have
-//! happened as late as that; otherwise it can be left out. Removals can be left out too if there
-//! is an order without them; if there is none, they may have taken something that nobody else took,
-//! so first only what others took counts against an order. If that has one, they are given what is left, the earliest
-//! removal the element that was inside first. In a queue or bag nothing else could do better: the sooner an element
-//! is inside, the sooner it is in the way. Of other containers no answer is given unless that leads to an order.
+//! An indeterminate insertion took effect if its element was removed, possibly just before that; otherwise it is
+//! dropped. Indeterminate removals are dropped if the history is linearizable without them. If not, the elements with a
+//! known removal are checked first. If those pass, indeterminate removals are matched to the remaining elements,
+//! earliest to earliest. This is optimal for queues and bags, where earlier elements block sooner. For other containers
+//! the result counts only if it is valid.
 
 mod cover;
 mod priority;
@@ -27,18 +24,18 @@ use crate::models::containers::{Container, ContainerOp, ContainerRet, Discipline
 use crate::search::Entry;
 use crate::search::entry::{Entries, Found};
 
-/// An element: when it was put in and taken out.
+/// An element's insertion and removal intervals.
 #[derive(Clone, Copy, Debug)]
 struct Item {
-    /// Its priority, or what stands for its value.
+    /// The priority or interned value.
     value: i64,
-    /// The call that put it in was invoked.
+    /// The insertion's invocation time.
     insert_from: u64,
-    /// It returned; [`NEVER`] if nobody saw that.
+    /// The insertion's return time; [`NEVER`] if indeterminate.
     insert_to: u64,
-    /// The call that took it out was invoked; [`NEVER`] if there was none.
+    /// The removal's invocation time; [`NEVER`] if there is none.
     remove_from: u64,
-    /// It returned.
+    /// The removal's return time.
     remove_to: u64,
     insert: u32,
     remove: u32,
@@ -48,7 +45,7 @@ struct Item {
 const NEVER: u64 = u64::MAX;
 
 impl Item {
-    /// It was surely inside at some time.
+    /// Whether the element was definitely present at some time.
     fn is_solid(&self) -> bool {
         self.insert_to < self.remove_from
     }
@@ -58,8 +55,7 @@ impl Item {
     }
 }
 
-/// Elements, those who found the container empty (as call, invocation, return), and those who
-/// may have taken something (as invocation, call).
+/// The elements, the empty results as (call, invocation, return), and the indeterminate removals as (invocation, call).
 struct History {
     items: Vec<Item>,
     empties: Vec<(usize, u64, u64)>,
@@ -67,7 +63,7 @@ struct History {
 }
 
 impl History {
-    /// Has removals of unknown outcome take what nobody else took. The calls of those elements.
+    /// Matches indeterminate removals to unremoved elements and returns those elements' calls.
     fn hand_out(&mut self) -> Vec<usize> {
         let mut left: Vec<&mut Item> = self.items.iter_mut().filter(|item| item.remove == NONE).collect();
         left.sort_unstable_by_key(|item| item.insert_to);
@@ -80,8 +76,7 @@ impl History {
     }
 }
 
-/// Judges the calls of one container. `None` if an element was put in more than once, or if calls
-/// of unknown outcome may matter.
+/// Checks one container. Returns `None` if an element is inserted twice or indeterminate calls prevent a decision.
 pub(crate) fn judge(discipline: Discipline, entries: &Entries<Container>) -> Option<Found> {
     let known = |op: &ContainerOp| matches!(op, ContainerOp::Insert(_) | ContainerOp::Remove);
     if discipline == Discipline::Deque || !entries.iter().all(|entry| known(&entry.op)) {
@@ -106,18 +101,18 @@ pub(crate) fn judge_calls(
             Discipline::Queue => queue::contradiction(items),
             Discipline::Stack => stack::contradiction(items),
             Discipline::Priority => priority::contradiction(items),
-            // The smallest of what elements are below zero.
+            // Elements are complemented, so the min-priority monitor applies.
             Discipline::Greatest => priority::contradiction(items)
                 .map(|(calls, _)| (calls, "an element was taken while a greater one was inside all the time")),
-            // Nothing but what holds for all.
+            // Only the rules common to all containers apply.
             Discipline::Bag | Discipline::Deque => None,
         };
         found.or_else(|| cover::nonempty(items, &empties))
     };
     let mut found = contradiction(&history.items);
     if found.is_some() && !history.pending_removals.is_empty() {
-        // Whatever they took, it was none of what others took; and if there is no order of the calls
-        // on some elements there is none of all.
+        // Indeterminate removals cannot have taken these elements, and a violation on a subset of the elements is a
+        // violation of the whole.
         let taken: Vec<Item> = history.items.iter().filter(|item| item.remove != NONE).copied().collect();
         found = contradiction(&taken);
         if found.is_none() {

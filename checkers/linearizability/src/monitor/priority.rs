@@ -4,10 +4,9 @@ use duress_checker_api::values;
 
 use super::{Item, cover};
 
-/// Elements from the smallest on: each must be taken at a moment at which no smaller one is surely
-/// inside. That is enough: the largest element is in nobody's way, so an order of the others in
-/// which nothing is inside at that moment takes it in there; and what must find nothing smaller at
-/// a moment can be treated as finding nothing.
+/// Checks, in ascending order, that each element can be removed at a time when no smaller one is definitely present.
+/// This suffices: the largest element blocks no other, so its removal behaves like an empty result in the history of
+/// the smaller elements.
 pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)> {
     let mut ascending: Vec<&Item> = items.iter().collect();
     ascending.sort_unstable_by_key(|item| item.value);
@@ -38,7 +37,7 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
     None
 }
 
-/// Which cells are not covered yet: a union of covered ones with the next.
+/// A union-find structure that links each covered cell to the next uncovered one.
 struct Free {
     next: Vec<u32>,
 }
@@ -48,7 +47,7 @@ impl Free {
         Free { next: (0..=cells as u32).collect() }
     }
 
-    /// The first free cell from one on; the number of cells if there is none.
+    /// The first free cell at or after `cell`, or the cell count if there is none.
     fn at_or_after(&mut self, cell: usize) -> usize {
         let mut root = cell.min(self.next.len() - 1);
         while self.next[root] as usize != root {
@@ -63,7 +62,7 @@ impl Free {
         root
     }
 
-    /// Covers the cells from one to another, both included.
+    /// Covers the cells `from..=to`.
     fn cover(&mut self, from: usize, to: usize) {
         let mut at = self.at_or_after(from);
         while at <= to && at + 1 < self.next.len() {

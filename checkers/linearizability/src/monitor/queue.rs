@@ -1,9 +1,9 @@
-//! Queues: what is put in first is taken first.
+//! The monitor for FIFO queues.
 
 use super::{Item, NEVER};
 
-/// An element that was put in surely before another must not be taken surely after it, or never.
-/// With the rules that hold for all containers this is all there is (ICALP 2015, §3).
+/// Finds an element that was inserted strictly before another but removed strictly after it, or never. Together with
+/// the common container rules this check is complete (ICALP 2015, §3).
 pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)> {
     // Items are in the order of their insertions' invocations.
     let mut by_return: Vec<(u64, u32)> = items
@@ -14,7 +14,7 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
         .collect();
     by_return.sort_unstable();
     let mut before = by_return.into_iter().peekable();
-    // Of those put in surely before the present one, that whose removal was invoked last.
+    // Among the elements inserted strictly before the current one, the one whose removal was invoked last.
     let mut latest: Option<&Item> = None;
     for item in items {
         while let Some((_, at)) = before.next_if(|(end, _)| *end < item.insert_from) {

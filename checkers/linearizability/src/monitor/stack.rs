@@ -1,17 +1,15 @@
-//! Stacks: what is put in last is taken first.
+//! The monitor for LIFO stacks.
 //!
-//! Where the times at which elements are surely inside leave a gap, the stack can be empty there,
-//! and what lies on either side can be judged apart: calls that reach across the gap can take
-//! effect on their own side. Where there is no gap something is inside all the time, so the lowest
-//! element must be there all the time: its push may come before any other's returned, and its pop
-//! after any other's was invoked. Such an element is in nobody's way and can be taken out; if there
-//! is none there is no order. What remains has new gaps, and so on.
+//! At a gap between the elements' presence intervals the stack can be empty, so both sides are checked separately:
+//! calls that span the gap take effect on their own side. Without a gap, a bottom element must be present throughout:
+//! its push is invoked before any other returns, and its pop returns after every other is invoked. Such an element
+//! blocks no other and is removed, which opens new gaps. If none exists, the history is not linearizable.
 //!
-//! Each element is looked at a constant number of times, each time in O(log n).
+//! Each element is visited a constant number of times, at O(log n) each.
 
 use super::Item;
 
-/// Elements of which none can be the lowest, though one must.
+/// Finds a gapless group of elements with no possible bottom element.
 pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)> {
     let solid: Vec<&Item> = items.iter().filter(|item| item.is_solid()).collect();
     let mut edges: Vec<u64> = solid.iter().flat_map(|item| [item.insert_to, item.remove_from]).collect();
@@ -22,8 +20,8 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
     let spans: Vec<(usize, usize)> =
         solid.iter().map(|item| (place(item.insert_to), place(item.remove_from))).collect();
     let mut cover = Cover::new(edges.len().saturating_sub(1), &spans);
-    // By the cell in which they begin: those whose push came too late to be the lowest so far (least
-    // first), and those whose push did not, but whose pop came too early (latest first).
+    // Bottom candidates by starting cell: those whose push is still too late (earliest first), and those whose push
+    // qualifies but whose pop is too early (latest first).
     let mut late_pushes = Extremes::new(edges.len());
     let mut early_pops = Extremes::new(edges.len());
     let mut at_edge = vec![u32::MAX; edges.len()];
@@ -42,7 +40,7 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
             work.push((gap + 1, to));
             continue;
         }
-        // All of this time something is inside.
+        // The stack is non-empty throughout this range.
         while let Some((cell, push)) = late_pushes.best(from, to) {
             if !push >= edges[from] {
                 break;
@@ -70,13 +68,13 @@ pub(super) fn contradiction(items: &[Item]) -> Option<(Vec<usize>, &'static str)
     None
 }
 
-/// How many elements are surely inside in each cell: a segment tree of sums and minima.
+/// A segment tree (range add, range minimum) that counts the definitely present elements per cell.
 struct Cover {
     leaves: usize,
     cells: usize,
-    /// What is added to all cells below a node.
+    /// The amount added to all cells below each node.
     added: Vec<i32>,
-    /// The least of a node's cells, what is added above left out.
+    /// The minimum over each node's cells, excluding amounts added at its ancestors.
     least: Vec<i32>,
 }
 
@@ -129,7 +127,7 @@ impl Cover {
         self.add((cell, cell + 1), CLOSED);
     }
 
-    /// The first cell in a range in which nothing is surely inside.
+    /// The first cell in a range with no definitely present element.
     fn gap(&self, from: usize, to: usize) -> Option<usize> {
         self.find(1, 0, self.leaves, from, to.min(self.cells), 0)
     }
@@ -147,10 +145,10 @@ impl Cover {
     }
 }
 
-/// At most one number per cell, and the largest in a range.
+/// A range-maximum tree with at most one number per cell.
 struct Extremes {
     leaves: usize,
-    /// Zero: none.
+    /// Zero marks an empty cell.
     largest: Vec<u64>,
 }
 

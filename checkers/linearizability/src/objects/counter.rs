@@ -1,4 +1,4 @@
-//! Counters.
+//! Decodes and searches histories of counters.
 
 use std::hash::{Hash, Hasher};
 
@@ -14,11 +14,11 @@ use crate::proofs::{self, Proof};
 use crate::search::entry::Entries;
 use crate::search::{Outcome, SequentialSpec, forward, wgl};
 
-/// A counter that only rises, and knows what will be read of it: it never passes a count that somebody has yet to see.
+/// A monotonic counter with lookahead: it never passes a count that is still to be read.
 #[derive(Clone, Eq)]
 struct Rising<'r> {
     count: i128,
-    /// Ascending. Within one search its length says what it is.
+    /// The counts still to be read, ascending. Within one search, the length identifies the slice.
     unseen: &'r [i128],
 }
 
@@ -38,7 +38,7 @@ impl SequentialSpec for Rising<'_> {
     type Op = CounterOp;
     type Ret = CounterRet;
 
-    /// Only adds of unknown outcome come here. One that would go too far has no effect, so the search leaves it out.
+    /// Called only for indeterminate adds. One that would overshoot has no effect, so the search skips it.
     fn invoke(&mut self, op: &CounterOp) -> CounterRet {
         self.is_valid_step(op, &CounterRet::Done);
         CounterRet::Done
@@ -55,7 +55,7 @@ impl SequentialSpec for Rising<'_> {
     }
 }
 
-/// What is read, ascending, if the count only rises.
+/// The counts read, ascending, or `None` if the counter ever decreases.
 fn counts(entries: &Entries<Counter>) -> Option<Vec<i128>> {
     let mut counts = Vec::new();
     for entry in entries {
@@ -69,7 +69,7 @@ fn counts(entries: &Entries<Counter>) -> Option<Vec<i128>> {
     Some(counts)
 }
 
-/// Counters, one per key, zero at first.
+/// One counter per key, initially zero.
 #[derive(Clone, Copy)]
 pub(crate) struct Counters;
 
@@ -103,7 +103,7 @@ impl Object for Counters {
 
     fn search(&self, entries: &Entries<Counter>, deadline: Deadline, memory_bytes: usize, certify: bool) -> Outcome {
         let exact = || forward::either(self.initial(), entries, deadline, memory_bytes, certify);
-        // That would try every sum of the adds of unknown outcome at every dead end.
+        // The exact search would try every sum of indeterminate adds at every dead end.
         if entries.iter().all(|entry| entry.returned.is_some())
             || entries.iter().any(|entry| entry.op == CounterOp::Forget)
         {
@@ -113,7 +113,7 @@ impl Object for Counters {
             return outcome;
         }
         let Some(unseen) = counts(entries) else { return exact() };
-        // It looks ahead, so it can't tell at which return a history fails.
+        // The lookahead cannot identify the failing return.
         let rising = Rising { count: 0, unseen: &unseen };
         wgl::thrifty_or(rising.clone(), entries, (deadline, memory_bytes), || {
             match wgl::search_until(rising, entries, deadline, memory_bytes.min(forward::FIRST_TRY)) {
@@ -141,7 +141,7 @@ impl Object for Counters {
         };
         let amount = match (&operation.op.f, known) {
             (Function::Read | Function::Get, Known::Happened(count)) => {
-                // What was never added to may not be there at all.
+                // A counter that was never updated may not exist.
                 let count = if count.is_nil() { Some(0) } else { count.as_int() }
                     .ok_or_else(|| format!("a counter can't read {count}"))?;
                 calls.push(Call::look(CounterOp::Read, CounterRet::Count(count.into())));

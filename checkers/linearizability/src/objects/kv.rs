@@ -1,4 +1,4 @@
-//! Key-value stores whose texts are read, set and appended to.
+//! Decodes and searches histories of string values with get, put and append.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -15,7 +15,7 @@ use crate::object::{CUTS, Call, Object};
 use crate::search::entry::Entries;
 use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
-/// Key-value stores; every key's text is empty at first.
+/// A key-value store whose values are initially empty.
 #[derive(Clone, Copy)]
 pub(crate) struct KeyValue;
 
@@ -64,8 +64,8 @@ impl Object for KeyValue {
         Ok(())
     }
 
-    /// What returned before a put was invoked is of no account after it: only gets that may come
-    /// before the put could tell, and they are left out too.
+    /// A put hides the updates that returned before its invocation. Gets that may precede the put are dropped with
+    /// them.
     fn cuts(&self, entries: &Entries<Text>, calls: &[usize]) -> Vec<Vec<usize>> {
         let end = |at: usize| entries[at].returned.as_ref().map(|(end, _)| *end);
         let puts = calls.iter().rev().filter(|at| matches!(entries[**at].op, KvOp::Put(_)));
@@ -80,8 +80,8 @@ impl Object for KeyValue {
         puts.filter_map(cut).take(CUTS).collect()
     }
 
-    /// Gets go alone; so does an append of unknown outcome whose text nobody read: if it happened, a
-    /// put came before the next get.
+    /// Each get is removable. So is an indeterminate append that was never read: if it took effect, a put preceded the
+    /// next get.
     fn classes(&self, entries: &Entries<Text>) -> Vec<Option<u64>> {
         let read = |text: &str| {
             entries.iter().any(|entry| match &entry.returned {
@@ -107,8 +107,7 @@ impl Object for KeyValue {
     }
 }
 
-/// A text, as far as anybody will ever see it: a prefix of what some get returned, or else
-/// [`UNSEEN`], which only a put ends.
+/// The observable state of a value: a prefix of some get's result, or [`UNSEEN`] until the next put.
 struct Trail<'t> {
     prefixes: &'t Prefixes<'t>,
     at: u32,
@@ -134,19 +133,19 @@ impl Hash for Trail<'_> {
     }
 }
 
-/// A text that is no prefix of any that was read.
+/// A string that is not a prefix of any read result.
 const UNSEEN: u32 = 0;
 
-/// A call, its texts numbered.
+/// An operation with interned strings.
 #[derive(Clone, Copy, PartialEq)]
 enum Move {
     Get,
-    /// Sets or appends a text; whether somebody certainly reads what comes of it.
+    /// A put or append. The flag is set if a get definitely observes the result.
     Put(u32, bool),
     Append(u32, bool),
 }
 
-/// A result, its text as a prefix.
+/// A result with its string as a prefix ID.
 #[derive(Clone, Copy, PartialEq)]
 enum Moved {
     Done,
@@ -157,8 +156,8 @@ impl SequentialSpec for Trail<'_> {
     type Op = Move;
     type Ret = Moved;
 
-    /// Only calls of unknown outcome come here. One that leads to what nobody sees is of no use to any other, so it has no
-    /// effect, and the search leaves it out.
+    /// Called only for indeterminate calls. One that leads to an unobservable state has no effect, so the search skips
+    /// it.
     fn invoke(&mut self, op: &Move) -> Moved {
         self.at = Some(self.after(*op)).filter(|at| *at != UNSEEN).unwrap_or(self.at);
         Moved::Done
@@ -183,11 +182,11 @@ impl Trail<'_> {
     }
 }
 
-/// The texts that were read, and their prefixes as far as they were asked for.
+/// The strings that were read, with lazily interned prefixes.
 struct Prefixes<'t> {
-    /// Ascending, each once.
+    /// Sorted and deduplicated.
     read: Vec<&'t str>,
-    /// Texts that are set or appended, and their numbers.
+    /// The arguments of puts and appends, indexed by ID.
     texts: Vec<&'t str>,
     numbers: HashMap<&'t str, u32>,
     /// The empty text.
@@ -195,13 +194,13 @@ struct Prefixes<'t> {
     known: RefCell<Met>,
 }
 
-/// Prefixes met so far.
+/// The prefixes interned so far.
 #[derive(Default)]
 struct Met {
-    /// Each as the first of the texts read that begins so, and its length.
+    /// Each prefix as the index of the first read result that starts with it, and a length.
     prefixes: Vec<(u32, usize)>,
     numbers: HashMap<(u32, usize), u32>,
-    /// Where appending a text leads.
+    /// Cached append transitions.
     steps: HashMap<(u32, u32), u32>,
 }
 
@@ -222,7 +221,7 @@ impl<'t> Prefixes<'t> {
                 _ => {}
             }
         }
-        // The empty text is there even if nobody read it, so that something is.
+        // Always include the empty string, so that the initial state has an ID.
         read.push("");
         read.sort_unstable();
         read.dedup();
@@ -232,8 +231,7 @@ impl<'t> Prefixes<'t> {
         prefixes
     }
 
-    /// The number of a text; [`UNSEEN`] if none that was read begins so. Neither is the empty one
-    /// if all were cut short, as there is always the empty text itself.
+    /// The prefix ID of `text`, or [`UNSEEN`] if no read result starts with it. The empty string always has an ID.
     fn of(&self, text: &str) -> u32 {
         let first = self.read.partition_point(|read| *read < text);
         if !self.read.get(first).is_some_and(|read| read.starts_with(text)) {
@@ -247,7 +245,7 @@ impl<'t> Prefixes<'t> {
         })
     }
 
-    /// What appending a text to a prefix gives.
+    /// The state after appending `text` to `prefix`.
     fn after(&self, prefix: u32, text: u32) -> u32 {
         if prefix == UNSEEN {
             return UNSEEN;
@@ -286,13 +284,11 @@ impl<'t> Prefixes<'t> {
     }
 }
 
-/// Which texts are certainly read before they can be replaced.
+/// Determines which updates are definitely read before they can be overwritten.
 struct Reading {
-    /// For gets in the order of their invocations: when each was invoked, and when the first of it
-    /// and all later ones returned.
+    /// Per get, in invocation order: its invocation, and the earliest return among it and all later gets.
     gets: Vec<(u64, u64)>,
-    /// For puts in the order of their invocations: when, and of it and all earlier ones the last two
-    /// returns, with their calls.
+    /// Per put, in invocation order: its invocation, and the two latest returns so far with their call indices.
     puts: Vec<(u64, [(u64, usize); 2])>,
 }
 
@@ -319,8 +315,7 @@ impl Reading {
         Reading { gets, puts }
     }
 
-    /// Whether a get is invoked after a call returned, and before it returned no other put could
-    /// come after the call.
+    /// Whether some get starts after the call returns, with no other put able to intervene.
     fn follows(&self, call: usize, entry: &Entry<KvOp, KvRet>) -> bool {
         let Some((end, _)) = &entry.returned else { return false };
         let next = self.gets.partition_point(|(invoked, _)| invoked <= end);

@@ -1,4 +1,4 @@
-//! Locks: who may hold one, and how often.
+//! Decodes and shrinks histories of locks.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::object::{CUTS, Call, Object};
 use crate::proofs::{self, Proof};
 use crate::search::entry::Entries;
 
-/// How often a reentrant lock may have been taken before an excerpt begins.
+/// The maximum assumed depth of a reentrant lock at the start of an excerpt.
 const DEEPEST: usize = 8;
 
-/// Locks, one per key, free at first.
+/// One initially free lock per key.
 #[derive(Clone, Copy)]
 pub(crate) struct Locks(pub Discipline);
 
@@ -49,14 +49,14 @@ impl Object for Locks {
     /// The lock's name may stand in the value: `:acquire "l"`, or `{:lock "l"}`.
     fn key<'o>(&self, operation: &'o Operation) -> Option<&'o Value> {
         operation.op.key.as_ref().or(match &operation.op.value {
-            // How it is held, not which.
+            // These are lock modes, not names.
             Value::Keyword(mode) if matches!(mode.as_str(), "read" | "write" | "shared" | "exclusive") => None,
             name @ (Value::Text(_) | Value::Keyword(_) | Value::Symbol(_)) => Some(name),
             map => ["lock", "name", "key"].into_iter().find_map(|field| map.get(field)),
         })
     }
 
-    /// Who holds it, by the process' number.
+    /// The state is the holder's process ID.
     fn begin(&self, state: &Value, _: &mut Values) -> Result<Vec<LockOp>, String> {
         match state {
             Value::Bool(false) => Ok(Vec::new()),
@@ -68,8 +68,7 @@ impl Object for Locks {
         }
     }
 
-    /// It was free, or held by one of those who release it. If it was held by another, and for good,
-    /// nobody can have done anything with it.
+    /// The lock was free or held by a process that releases it. Any other holder would block every operation.
     fn pasts(&self, entries: &Entries<Lock>) -> Option<Vec<Vec<LockOp>>> {
         if self.0 == Discipline::Anyone {
             return Some(vec![Vec::new(), vec![LockOp::Acquire(u64::MAX)]]);
@@ -87,7 +86,7 @@ impl Object for Locks {
         Some(std::iter::once(Vec::new()).chain(held).collect())
     }
 
-    /// Whoever is not in an excerpt can't hold what others hold, nor release it.
+    /// A process outside the excerpt cannot acquire or release another's owned lock.
     fn is_open(&self) -> bool {
         self.0 == Discipline::Anyone
     }
@@ -125,8 +124,7 @@ impl Object for Locks {
         if self.0 == Discipline::Anyone { proofs::lock(entries) } else { None }
     }
 
-    /// Where nothing is in progress and as much was released as acquired, the lock is free as at
-    /// first.
+    /// The lock is free wherever no call is in progress and releases balance acquisitions.
     fn cuts(&self, entries: &Entries<Lock>, calls: &[usize]) -> Vec<Vec<usize>> {
         let mut cuts = Vec::new();
         let (mut held, mut latest) = (0, 0);
@@ -139,12 +137,12 @@ impl Object for Locks {
             latest = latest.max(entry.returned.as_ref().map_or(u64::MAX, |(end, _)| *end));
         }
         let cuts = cuts.into_iter().rev().take(CUTS).map(<[usize]>::to_vec);
-        // Tokens must go on from where they were.
+        // A cut would lose the last fencing token.
         if self.0 == Discipline::Fenced { Vec::new() } else { cuts.collect() }
     }
 
-    /// Where a lock has owners, a hold goes as a whole, from the acquire to the last release: nobody
-    /// else can have acted on the lock meanwhile.
+    /// For an owned lock, the calls from an acquisition to its last release form a class: no other process can act in
+    /// between.
     fn classes(&self, entries: &Entries<Lock>) -> Vec<Option<u64>> {
         if self.0 == Discipline::Anyone {
             return vec![None; entries.len()];

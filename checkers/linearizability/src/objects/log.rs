@@ -1,4 +1,4 @@
-//! Logs that are only appended to.
+//! Decodes and searches histories of append-only logs.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -13,7 +13,7 @@ use crate::object::{Call, Object};
 use crate::search::entry::{Entries, Found};
 use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
-/// Logs, one per key, empty at first.
+/// One initially empty log per key.
 #[derive(Clone, Copy)]
 pub(crate) struct Logs;
 
@@ -60,7 +60,7 @@ impl Object for Logs {
                     _ => Call::new(op, None),
                 }
             }
-            // What was never appended to may not be there at all.
+            // A log that was never appended to may not exist.
             (Function::Read, Known::Happened(Value::Nil)) => Call::look(LogOp::Read, LogRet::Elements(Vec::new())),
             (Function::Read, Known::Happened(read)) => match read.as_sequence() {
                 Some(elements) => {
@@ -80,8 +80,7 @@ impl Object for Logs {
         Ok(())
     }
 
-    /// What a log holds at an offset never changes, so no two calls may say different things of it.
-    /// Only that is looked at here: whether there is an order is left to the search.
+    /// Checks only that all calls agree on the element at each offset. The search decides the rest.
     fn monitor(&self, entries: &Entries<Log>) -> Option<Found> {
         Claims::of(entries).err()
     }
@@ -99,10 +98,10 @@ impl Object for Logs {
     }
 }
 
-/// What calls say of the log: which element is at an offset.
+/// The element that the calls report at each offset.
 struct Claims {
     elements: BTreeMap<u64, u32>,
-    /// Where elements are that were appended once.
+    /// The offsets of elements that were appended once.
     places: BTreeMap<u32, u64>,
 }
 
@@ -191,14 +190,14 @@ impl Claims {
     }
 }
 
-/// How long a log is; [`STRAY`] once it holds something other than was seen.
+/// The log's length, or [`STRAY`] once its contents contradict an observation.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Length<'c> {
     length: u64,
     claims: PhantomData<&'c Claims>,
 }
 
-/// No order leads from here to what was seen.
+/// A state from which the observations are unreachable.
 const STRAY: u64 = u64::MAX;
 
 #[derive(Clone)]
@@ -207,7 +206,7 @@ enum Grow<'c> {
     Look,
 }
 
-/// All of one search have the same claims.
+/// All operations of one search share the same claims.
 impl PartialEq for Grow<'_> {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {

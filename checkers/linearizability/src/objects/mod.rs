@@ -13,7 +13,7 @@ pub(crate) mod versioned;
 
 use duress_core::history::{Operation, Value};
 
-/// An operation that a model doesn't have.
+/// The error for an operation that a model does not support.
 fn cannot<T>(operation: &Operation, known: &str) -> Result<T, String> {
     Err(format!("it is a {}, and only {known} are known", operation.op.f))
 }

@@ -34,10 +34,10 @@ impl Object for MultiRegisters {
         MultiRegister::default()
     }
 
-    /// A map from registers to what they hold.
+    /// The state maps registers to values.
     fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<Vec<Step>>, String> {
         let Value::Map(held) = state else { return Err(format!("{state} is no map of registers and their values")) };
-        // One by one, so that registers that nobody touches together stay apart.
+        // Write each register separately, so that independent registers stay in separate partitions.
         let mut writes = Vec::new();
         for (register, value) in held {
             let value = values.number(value);
@@ -90,12 +90,12 @@ impl Object for MultiRegisters {
             (Function::Txn, Value::Vector(micro)) => {
                 for micro in micro {
                     match micro.as_sequence() {
-                        // As Elle has it: nil is the initial version.
+                        // Elle's convention: nil is the initial version.
                         Some([Value::Keyword(what), register, value]) if what == "r" => {
                             steps.push(Step::Read(values.number(register)));
                             seen.push(said.map(|_| values.number(value)));
                         }
-                        // As Knossos has it, where nil may tell nothing.
+                        // Knossos's convention: nil may mean an unknown result.
                         Some([Value::Keyword(what), register, value]) if what == "read" => {
                             steps.push(Step::Read(values.number(register)));
                             seen.push(said.and_then(|_| values.tells(value)));
@@ -140,7 +140,7 @@ impl Object for MultiRegisters {
     fn proof(&self, entries: &Entries<MultiRegister>) -> Option<Proof> {
         proofs::side_by_side(entries, |entry| {
             let mut said = entry.returned.iter().flat_map(|(_, seen)| seen);
-            // What each held before the call, as far as it says, and holds after it.
+            // Each register's observed value before the call, and its value afterwards.
             let mut registers: BTreeMap<u32, (Option<u32>, Option<u32>)> = BTreeMap::new();
             for step in &entry.op {
                 match step {
@@ -187,7 +187,7 @@ impl Object for MultiRegisters {
             return outcome;
         }
         let (settled, origins) = settled(entries);
-        // That looks ahead, so it can't tell at which return a history fails.
+        // Postponing uses lookahead, so it cannot identify the failing return.
         let postponed = postponed(&settled, &origins, entries);
         match wgl::thrifty_or(self.initial(), &postponed, (deadline, memory_bytes), || search(&settled)) {
             Outcome::Linearizable { order } => {
@@ -201,7 +201,7 @@ impl Object for MultiRegisters {
         }
     }
 
-    /// Registers that no operation touches together can be judged apart.
+    /// Registers that are never accessed together are checked separately.
     fn split(&self, part: Part<MultiRegister>) -> Vec<Part<MultiRegister>> {
         let register = |step: &Step| match step {
             Step::Read(register) | Step::Write(register, _) => *register,
@@ -228,16 +228,16 @@ impl Object for MultiRegisters {
     }
 }
 
-/// Which call of the history a settled one is, and whose return it has.
+/// The original index of a resolved call, and the call whose return time it uses.
 struct Origin {
     call: usize,
     ends_with: usize,
 }
 
-/// The same calls with fewer of unknown outcome. One whose writes nobody saw is left out. One that alone wrote a value
-/// has happened by the time that somebody has seen it.
+/// Resolves indeterminate calls where possible. A call whose writes were never observed is dropped. The sole writer of
+/// a value took effect by the value's first observation.
 fn settled(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, Seen>>, Vec<Origin>) {
-    // For each write: how often it is there, and the first return of a call that saw its value.
+    // Per write: its number of occurrences, and the first return that observed its value.
     let mut writes: HashMap<Step, (usize, Option<(u64, usize)>)> = HashMap::new();
     for (at, entry) in entries.iter().enumerate() {
         let mut said = entry.returned.iter().flat_map(|(end, seen)| seen.iter().map(|value| (*end, *value)));
@@ -270,14 +270,14 @@ fn settled(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, Seen>>, Ve
     entries.iter().enumerate().filter_map(settle).unzip()
 }
 
-/// Settled calls, of which those that were given a return begin later: not before what changed one of the registers that
-/// they are seen in, and was over before they were seen. Taken any sooner they would fail, but only much later.
+/// Delays each resolved call to the latest invocation of a write to the same register that completed before the
+/// observing read. Applying the call sooner would fail, but only much later in the search.
 fn postponed(
     settled: &Entries<MultiRegister>,
     origins: &[Origin],
     entries: &Entries<MultiRegister>,
 ) -> Vec<Entry<Vec<Step>, Seen>> {
-    // Of each register: the ends of its writes, ascending, and the latest invocation among them so far.
+    // Per register: the return times of its writes, ascending, each with the latest invocation so far.
     let mut changes: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
     for entry in entries {
         for (step, (end, _)) in entry.op.iter().zip(entry.returned.iter().cycle()) {

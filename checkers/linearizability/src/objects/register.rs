@@ -1,4 +1,4 @@
-//! Registers that are read, written, and compared and set; judged by [`crate::engine`].
+//! Read/write and CAS registers, checked by [`crate::engine`].
 //!
 //! [`crate::registers`] explains violations in a Duress run with its clients, nodes and faults. Both use the same
 //! pipeline and engine, so a history gets the same verdict whether it is live or imported.
@@ -17,10 +17,10 @@ use crate::proofs::{self, Proof};
 use crate::search::entry::Entries;
 use crate::search::{self, Outcome};
 
-/// Registers, at first `nil`.
+/// Registers that are initially `nil`.
 #[derive(Clone, Copy)]
 pub(crate) struct Registers {
-    /// Whether there is a cas.
+    /// Whether CAS is supported.
     pub cas: bool,
 }
 
@@ -47,8 +47,8 @@ impl Object for Registers {
         Ok(vec![RegisterOp::Write(values.number(state))])
     }
 
-    /// What it held at first can only matter to who looked before the first change was over. Where
-    /// nobody did, or all found nothing, it may as well have held nothing.
+    /// Only calls invoked before the first update completed can observe the initial value. The candidates are their
+    /// values and `nil`.
     fn pasts(&self, entries: &Entries<Register<u32>>) -> Option<Vec<Vec<RegisterOp<u32>>>> {
         let changes = entries.iter().filter(|entry| !matches!(entry.op, RegisterOp::Read) && !entry.passive);
         let first = changes.filter_map(|entry| Some(entry.returned.as_ref()?.0)).min().unwrap_or(u64::MAX);
@@ -79,7 +79,7 @@ impl Object for Registers {
         values: &mut Values,
         calls: &mut Vec<Call<Register<u32>>>,
     ) -> Result<(), String> {
-        // Porcupine's text has no nil: what has no value reads as the empty text.
+        // Porcupine's text format has no nil: a missing value reads as the empty string.
         let mut number = |value: &Value| match value {
             Value::Text(text) if text.is_empty() && operation.op.f == Function::Get => NIL,
             value => values.number(value),
@@ -115,8 +115,7 @@ impl Object for Registers {
     }
 
     fn proof(&self, entries: &Entries<Register<u32>>) -> Option<Proof> {
-        // Without a cas, and where each value is written once, what is left after taking away says as much, and who
-        // read what.
+        // With unique writes and no CAS, shrinking gives an equally small and more informative counterexample.
         let mut written = HashSet::new();
         let together = entries.iter().any(|entry| match entry.op {
             RegisterOp::Read => false,
@@ -126,15 +125,14 @@ impl Object for Registers {
         if together { proofs::register(entries) } else { None }
     }
 
-    /// What any change set that was invoked before a read was over, and nothing.
+    /// The values of updates invoked before the read returned, and `nil`.
     fn instead(&self, entries: &Entries<Register<u32>>, call: usize) -> Vec<(RegisterRet<u32>, Option<usize>)> {
         let (RegisterOp::Read, Some((end, _))) = (&entries[call].op, &entries[call].returned) else {
             return Vec::new();
         };
         let began = entries[call].invoked;
         let changes = entries.iter().enumerate().filter(|(_, entry)| !entry.passive && entry.invoked <= *end);
-        // What had been replaced before the read began is not possible: the change that replaced it was over
-        // then, and began after the other was over.
+        // Exclude values that were definitely overwritten before the read began.
         let over = |entry: &CallOf<Self>| entry.returned.as_ref().map(|(end, _)| *end).filter(|end| *end < began);
         let last = changes.clone().filter(|(_, entry)| over(entry).is_some()).map(|(_, entry)| entry.invoked).max();
         let mut values: Vec<(u32, usize)> = changes
@@ -161,8 +159,8 @@ impl Object for Registers {
         engine::search_until(NIL, entries, deadline, memory_bytes, certify)
     }
 
-    /// After a write that nothing else overlaps, nothing matters that was over before it. But writes of what is
-    /// read later stay: without them a stale read would look like one from nowhere.
+    /// A write that overlaps no other call hides all earlier completed calls. Writes of values read later are kept, or
+    /// a stale read would look like a read of an unwritten value.
     fn cuts(&self, entries: &Entries<Register<u32>>, calls: &[usize]) -> Vec<Vec<usize>> {
         let (mut cuts, mut pending, mut latest) = (Vec::new(), Vec::new(), 0);
         for (place, at) in calls.iter().enumerate() {
@@ -194,8 +192,8 @@ impl Object for Registers {
         cuts.into_iter().rev().take(CUTS).map(cut).collect()
     }
 
-    /// Reads go alone. Where there is no cas, all that is about one value goes together: what
-    /// remains of an order is one.
+    /// Reads are removable individually. Without CAS, all calls on one value form a class, whose removal preserves any
+    /// linearization.
     fn classes(&self, entries: &Entries<Register<u32>>) -> Vec<Option<u64>> {
         let chained = entries.iter().any(|entry| matches!(entry.op, RegisterOp::Cas { .. }));
         let class = |(at, entry): (usize, &search::Entry<RegisterOp<u32>, RegisterRet<u32>>)| match &entry.op {

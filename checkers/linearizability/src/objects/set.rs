@@ -1,8 +1,7 @@
-//! Sets whose elements are added, removed and asked for.
+//! Decodes and checks histories of sets.
 //!
-//! As long as nobody reads a set as a whole, each element is a register of its own that holds
-//! whether it is there, and is judged as one. A set that only grows, by elements that are added
-//! once each, is judged by layers where it is read as a whole (see [`Sets::monitor`]).
+//! Without whole-set reads, each element is checked as a Boolean register. A grow-only set with unique adds and
+//! whole-set reads is checked by layers (see [`Sets::monitor`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,10 +19,10 @@ use crate::proofs::{self, Proof, View};
 use crate::search::entry::{Entries, Found};
 use crate::search::{Entry, Outcome, forward};
 
-/// A proof is not looked for where reads saw more elements than this, all together.
+/// Skip the proof search if reads times elements exceeds this limit.
 const MOST: usize = 2_000_000;
 
-/// Sets, one per key, empty at first.
+/// One initially empty set per key.
 #[derive(Clone, Copy)]
 pub(crate) struct Sets;
 
@@ -48,7 +47,7 @@ impl Object for Sets {
     }
 
     fn pasts(&self, entries: &Entries<Set>) -> Option<Vec<Vec<SetOp>>> {
-        // Without reads of it all there is one element.
+        // Without whole-set reads, a partition has one element.
         match entries.first().and_then(|entry| element(&entry.op)) {
             Some(first) if entries.iter().all(|entry| element(&entry.op) == Some(first)) => {
                 Some(vec![Vec::new(), vec![SetOp::Add(first)]])
@@ -98,12 +97,12 @@ impl Object for Sets {
         Ok(())
     }
 
-    /// An element is a register that holds whether it is there.
+    /// Treats each element as a Boolean register.
     fn proof(&self, entries: &Entries<Set>) -> Option<Proof> {
         const THERE: u32 = NIL + 1;
         let all: BTreeSet<u32> = entries.iter().filter_map(|entry| element(&entry.op)).collect();
         let reads = entries.iter().filter(|entry| entry.op == SetOp::Read).count();
-        // Where there is a rule of its own, that tells more.
+        // The monitor's rule is more informative where it applies.
         if reads.saturating_mul(all.len()) > MOST || self.monitor(entries).is_some() {
             return None;
         }
@@ -149,11 +148,10 @@ impl Object for Sets {
         parts.into_values().collect()
     }
 
-    /// Sets that only grow, by calls that each add an element of its own, and are read as a whole:
-    /// what was read must grow from read to read, which makes layers: what the first read saw, that
-    /// read and all that saw the same, what the next saw beyond that, and so on, and last what
-    /// nobody saw. There is an order if and only if no call returned before one of an earlier layer
-    /// was invoked. An add that never returned happened if somebody saw its element.
+    /// Checks a grow-only set with unique adds and whole-set reads. The results must form a chain under inclusion,
+    /// which defines layers: the adds in the smallest result, the reads of that result, the further adds in the next
+    /// result, and so on, with unobserved adds last. The history is linearizable exactly if no call returned before a
+    /// call of an earlier layer was invoked. An indeterminate add took effect if its element was read.
     fn monitor(&self, entries: &Entries<Set>) -> Option<Found> {
         let mut added: BTreeMap<u32, usize> = BTreeMap::new();
         let mut reads: Vec<(usize, &BTreeSet<u32>)> = Vec::new();
@@ -273,8 +271,7 @@ impl Object for Sets {
     }
 }
 
-/// The calls that show that a call can't come after all calls up to a layer: it itself, the one of
-/// an earlier layer that was invoked after its return, and what puts them into their layers.
+/// If `later` returned before `earlier` was invoked, returns both calls and those that determine their layers.
 fn contradicts(
     entries: &Entries<Set>,
     earlier: Option<usize>,
@@ -296,7 +293,7 @@ fn contradicts(
         }
     }
     calls.extend(last_read);
-    // What else those reads saw must have been added too.
+    // Include the adds of all other elements that those reads saw.
     let seen: BTreeSet<u32> = calls
         .iter()
         .filter_map(|at| match &entries[*at].returned {

@@ -1,8 +1,8 @@
-//! Registers whose every value has a version, as etcd's and ZooKeeper's have: `[version value]`.
+//! Registers with versioned values, as in etcd and ZooKeeper: `[version value]`.
 //!
-//! Each change makes the version one higher; what reads and changes say of it narrows the order far
-//! more than values do. Jepsen's tests of etcd ask so: `write [nil v] -> [version v]`,
-//! `cas [nil [from to]] -> [version [from to]]`, `read -> [version v]`.
+//! Each update increments the version, so versions constrain the order far more than values do. The encoding is that of
+//! Jepsen's etcd tests: `write [nil v] -> [version v]`, `cas [nil [from to]] -> [version [from to]]`, `read -> [version
+//! v]`.
 
 use duress_checker_api::values::{NIL, Values};
 use duress_core::history::{Function, Known, Operation, Value};
@@ -11,11 +11,11 @@ use super::cannot;
 use crate::models::versioned::{Versioned, VersionedOp, VersionedRet};
 use crate::object::{Call, Object};
 
-/// Versioned registers, one per key, nil at version zero at first.
+/// One versioned register per key, initially nil at version zero.
 #[derive(Clone, Copy)]
 pub(crate) struct VersionedRegisters;
 
-/// The version, if it is said, and the rest of `[version value]`.
+/// Splits `[version value]` into the optional version and the value.
 fn parts(value: &Value) -> Result<(Option<i64>, &Value), String> {
     match value.as_sequence() {
         Some([Value::Nil, value]) => Ok((None, value)),
@@ -74,7 +74,7 @@ impl Object for VersionedRegisters {
         };
         calls.push(match known {
             Known::Happened(result) => Call::new(op, Some(ret(parts(result)?.0, None))),
-            // It did not hold `from`: nothing is said of its version.
+            // A CAS mismatch does not report the version.
             Known::NotHeld(_) => Call::look(op, VersionedRet { done: false, version: None, value: None }),
             _ => Call::new(op, None),
         });

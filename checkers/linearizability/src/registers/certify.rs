@@ -1,4 +1,4 @@
-//! Verdicts confirmed by other means than those that found them. Shares no code with the engine.
+//! Independent verification of register verdicts. Shares no code with the engine.
 
 use std::collections::HashSet;
 
@@ -8,7 +8,7 @@ use super::history::KeyEntry;
 use crate::models::register::{Register, RegisterRet};
 use crate::search::certify::search;
 
-/// What a register holds after an entry, if it gives its result there.
+/// The register's value after an entry, or `None` if its result is impossible.
 fn step(entry: &KeyEntry, held: u32) -> Option<u32> {
     match (&entry.op, entry.returned.as_ref().map(|(_, ret)| ret)) {
         (RegisterOp::Read, Some(RegisterRet::Value(value))) => (*value == held).then_some(held),
@@ -20,11 +20,11 @@ fn step(entry: &KeyEntry, held: u32) -> Option<u32> {
     }
 }
 
-/// More dead ends than this are not remembered.
+/// The maximum number of memoized dead ends.
 const MOST_DEAD_ENDS: usize = 1 << 20;
 
-/// Whether a few entries have an order, by trying all; by the general search if there are too many
-/// for that. `None`: there was no time to tell.
+/// Decides linearizability by brute force, or by the general search for larger inputs. Returns `None` if the budget
+/// runs out.
 pub(super) fn has_order(initial: u32, entries: &[KeyEntry], deadline: Deadline, memory_bytes: usize) -> Option<bool> {
     if entries.len() <= 64 {
         let all = u64::MAX.checked_shr(64 - entries.len() as u32).unwrap_or(0);
@@ -35,7 +35,7 @@ pub(super) fn has_order(initial: u32, entries: &[KeyEntry], deadline: Deadline, 
     search(Register(initial), entries, deadline, memory_bytes)
 }
 
-/// Tries every entry that may come next, and what then is left. `None`: too many dead ends.
+/// Recursively tries every entry that may come next. Returns `None` at the dead-end limit or the deadline.
 fn try_all(
     entries: &[KeyEntry],
     held: u32,
@@ -50,7 +50,7 @@ fn try_all(
     if dead.contains(&(held, left)) {
         return Some(false);
     }
-    // Of a return and an invocation at the same moment, the invocation comes first.
+    // Invocations precede returns at the same time.
     for i in members().filter(|i| entries[*i].invoked <= first_end) {
         if let Some(after) = step(&entries[i], held)
             && try_all(entries, after, left & !(1 << i), dead, deadline)?

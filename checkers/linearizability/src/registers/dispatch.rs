@@ -9,7 +9,7 @@ use crate::initial::begun;
 use crate::object::Object;
 use crate::objects::register::Registers;
 
-/// Judges registers, each history in the way that tells most of it.
+/// Dispatches each history to the register checker that explains it best.
 pub(crate) struct Judged(pub Registers);
 
 impl Judge for Judged {
@@ -38,7 +38,7 @@ impl Judge for Judged {
             Some(RegisterOp::Cas { .. }) => self.0.cas,
             found => found.is_some(),
         };
-        // What has no meaning is told in the words that all models share.
+        // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
         if run.foreign || unknown || !run.operations.iter().all(|operation| known(&operation.op)) {
             return Linearizable(self.0).judge(run, settings);

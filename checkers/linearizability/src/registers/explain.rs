@@ -1,4 +1,4 @@
-//! Why a window of operations has no order, in words. Says nothing that the window doesn't show.
+//! Explains why a window of operations is not linearizable, using only facts that the window shows.
 
 use duress_checker_api::{RegisterOp, Run, text};
 use duress_core::history::{Operation, Outcome, Time, Value};
@@ -7,19 +7,18 @@ use super::history::{KeyHistory, Symbol, observes, sets};
 use super::shrink::{Member, Window};
 use super::timeline::{self, Row};
 
-/// The most operations that a timeline shows; only a window that there was no time to shrink has
-/// more.
+/// The maximum number of timeline rows. Only a window whose shrinking timed out exceeds it.
 const SHOWN: usize = 40;
 
-/// A violation, told.
+/// A rendered violation.
 pub(super) struct Story {
-    /// What went wrong, in one sentence.
+    /// A one-sentence summary.
     pub(super) sentence: String,
-    /// The timeline and the faults meanwhile.
+    /// The timeline and the active faults.
     pub(super) lines: Vec<String>,
 }
 
-/// Tells a window's story.
+/// Renders a window as a counterexample.
 pub(super) fn tell(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -> Story {
     let telling = Telling { run, history, window };
     let sentence = telling.sentence();
@@ -67,7 +66,7 @@ impl Telling<'_> {
         self.window.members.iter().map(|member| member.entry)
     }
 
-    /// What a member observes in this window.
+    /// The value that a member observes in this window.
     fn seen(&self, entry: usize) -> Option<Symbol> {
         let members = &self.window.members;
         let blind = members.binary_search_by_key(&entry, |member| member.entry).is_ok_and(|at| members[at].blind);
@@ -120,7 +119,7 @@ impl Telling<'_> {
         text::span(text::between(end, self.operation(later).began()))
     }
 
-    /// Nobody ever set the value seen.
+    /// Explains a read of a value that was never written.
     fn unwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
         let value = self.value(seen);
         let before = self.operation(observer).ended().unwrap_or(Time(u64::MAX));
@@ -144,7 +143,7 @@ impl Telling<'_> {
         })
     }
 
-    /// The value seen had been overwritten by something acknowledged.
+    /// Explains a read of a value that an acknowledged update had overwritten.
     fn overwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
         let setters = self.members().filter(|e| sets(&self.history.entries[*e]) == Some(seen));
         let last = setters.max_by_key(|e| self.run.spans[self.history.operations[*e]].completed.unwrap_or(usize::MAX));
@@ -157,7 +156,7 @@ impl Telling<'_> {
         Some(format!("{observed}, {} after {}.", self.gap(newer, observer), self.setting(newer)))
     }
 
-    /// Two operations both found a value that was set once.
+    /// Explains two successful CAS operations from a value that was written once.
     fn twice(&self, observer: usize, seen: Symbol) -> Option<String> {
         let is_cas = |e: usize| matches!(RegisterOp::of(&self.operation(e).op), Some(RegisterOp::Cas { .. }));
         let other = self.members().find(|e| {
@@ -178,7 +177,7 @@ impl Telling<'_> {
         ))
     }
 
-    /// Somebody had already read another value, and nothing set it back.
+    /// Explains a read that reverts an earlier read with no intervening write.
     fn backwards(&self, observer: usize, seen: Symbol) -> Option<String> {
         let (earlier, other) = self
             .members()

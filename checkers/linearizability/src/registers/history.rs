@@ -10,24 +10,24 @@ use crate::models::register::{Register, RegisterRet};
 use crate::pipeline::KeyIndex;
 use crate::search::Entry;
 
-/// A value, as its place in [`KeyHistory::values`]: the search compares and hashes it all the time.
+/// An index into [`KeyHistory::values`], which is cheap to compare and hash.
 pub(super) type Symbol = u32;
 
 pub(super) type KeyEntry = Entry<RegisterOp<Symbol>, RegisterRet<Symbol>>;
 
-/// What happened to one register.
+/// The history of one register.
 pub(super) struct KeyHistory<'r> {
     pub(super) key: Key<'r>,
-    /// What can be part of an order. Left out: what certainly didn't happen, indeterminate reads,
-    /// and indeterminate writes that nobody can have seen.
+    /// The operations to linearize. Excludes failed operations, indeterminate reads and unobservable indeterminate
+    /// writes.
     pub(super) entries: Vec<KeyEntry>,
-    /// Each entry's place among the run's operations.
+    /// Each entry's index among the run's operations.
     pub(super) operations: Vec<usize>,
     /// All operations on this key, among the run's operations.
     pub(super) all: Vec<usize>,
     pub(super) values: Vec<Value>,
     pub(super) initial: Symbol,
-    /// How many indeterminate writes and cas there were.
+    /// The number of indeterminate writes and CAS operations.
     pub(super) indeterminate: usize,
 }
 
@@ -38,7 +38,7 @@ impl KeyHistory<'_> {
     }
 }
 
-/// A register's name: nothing where a history has only one.
+/// A register's name, or `None` if the history has only one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key<'r>(pub(super) Option<&'r Value>);
 
@@ -52,17 +52,17 @@ impl fmt::Display for Key<'_> {
     }
 }
 
-/// What a run says of registers.
+/// A run's register operations, grouped by key.
 pub(super) struct Registers<'r> {
-    /// In the order of their names.
+    /// Sorted by key.
     pub(super) keys: Vec<KeyHistory<'r>>,
-    /// How many operations had results that don't fit what was asked (they are left out).
+    /// The number of operations omitted because their result has the wrong type.
     pub(super) strange: usize,
-    /// Operations that are none of a register's (they are left out): how many, and the first.
+    /// The number of omitted non-register operations, and the index of the first.
     pub(super) unfit: (usize, Option<usize>),
 }
 
-/// Registers begin with what is given of them, else with what `model` holds.
+/// Groups operations by key. Initial values come from `given`, falling back to `model`.
 pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) -> Registers<'r> {
     let (mut index, mut keys) = (KeyIndex::default(), Vec::new());
     let mut unfit = (0, None);
@@ -145,7 +145,7 @@ impl Symbols {
     }
 }
 
-/// What an operation shows of the register's value when it took effect.
+/// The value that an operation observes when it takes effect.
 pub(super) fn observes(entry: &KeyEntry) -> Option<Symbol> {
     match (&entry.op, &entry.returned) {
         (RegisterOp::Read, Some((_, RegisterRet::Value(value)))) => Some(*value),
@@ -154,7 +154,7 @@ pub(super) fn observes(entry: &KeyEntry) -> Option<Symbol> {
     }
 }
 
-/// What an operation sets the register to, if it takes effect.
+/// The value that an operation writes if it takes effect.
 pub(super) fn sets(entry: &KeyEntry) -> Option<Symbol> {
     match &entry.op {
         RegisterOp::Write(value) => Some(*value),

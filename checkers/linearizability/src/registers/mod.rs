@@ -30,7 +30,7 @@ pub use self::packed::{Long, plain, told};
 /// Checks that every register is linearizable.
 #[derive(Clone, Debug, Default)]
 pub struct Linearizable {
-    /// What a register holds before the first operation. By default nothing.
+    /// The initial register state. Unset by default.
     pub model: Register,
 }
 
@@ -138,7 +138,7 @@ impl Partitions for RunRegisters<'_> {
     }
 }
 
-/// The orders that there could be of a window's operations.
+/// The attempted linearizations of a window's operations.
 fn orders(history: &KeyHistory<'_>, window: &shrink::Window) -> Vec<DeadEnd> {
     let entries: Vec<_> = window.members.iter().map(|member| history.entry(member)).collect();
     let held =

@@ -13,24 +13,23 @@ use crate::objects::register::Registers;
 use crate::pipeline::{Totals, Wording};
 use crate::search::Outcome;
 
-/// What the numbers of a long history say of it.
+/// The result of checking a packed history.
 pub enum Long {
-    /// It is valid, or the budget is spent: the report that the judge of that name gives of the same history, but that
-    /// it names no keys.
+    /// Valid or out of budget. The report equals the ordinary checker's, except that it names no keys.
     Told(Box<Report>),
-    /// The registers with these numbers are not linearizable. Why is [told] by their operations.
+    /// The IDs of the non-linearizable registers. [`told`] explains them from their expanded operations.
     Invalid(Vec<u32>),
 }
 
-/// Judges a long history by the model of a name, if it is one of these. Whatever else there is to say needs more than the
-/// numbers.
-pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
-    let cas = plain.examples.operations.iter().any(|operation| operation.op.f == Function::Cas);
+/// Checks a packed history against the named register model. Returns `None` if the model or settings need the expanded
+/// history.
+pub fn plain(name: &str, packed: &Plain, settings: &Settings) -> Option<Long> {
+    let cas = packed.examples.operations.iter().any(|operation| operation.op.f == Function::Cas);
     let judges = name == Registers { cas: true }.name() || (name == Registers { cas: false }.name() && !cas);
     if !judges || settings.certify || settings.initial != Initial::Usual {
         return None;
     }
-    let Numbers::Registers(history) = &plain.history else { return None };
+    let Numbers::Registers(history) = &packed.history else { return None };
     let answers = engine::check(history, &settings.budget, false);
     let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
     let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
@@ -45,49 +44,48 @@ pub fn plain(name: &str, plain: &Plain, settings: &Settings) -> Option<Long> {
     let observed = history.operations.iter().any(|call| call.returned != PENDING && call.action.needs().is_some());
     let is_blank = |action| matches!(action, Action::Read(value) | Action::Write(value) if value == history.initial);
     let observed = observed && !history.operations.iter().all(|call| is_blank(call.action));
-    let totals = Totals { partitions: plain.parts, completed, undecided: undecided.collect(), observed };
+    let totals = Totals { partitions: packed.parts, completed, undecided: undecided.collect(), observed };
     let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
-    figures(&mut report, plain, history, completed);
+    figures(&mut report, packed, history, completed);
     Some(Long::Told(Box::new(report)))
 }
 
-/// Tells what is wrong with some registers of a long history, whose operations are given, as the judge of that name tells it of
-/// all. `invalid` is how many they are.
-pub fn told(name: &str, part: &Part, plain: &Plain, invalid: usize, settings: &Settings) -> Report {
-    let run = Run { besides: plain.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
+/// Explains the `invalid` registers whose operations are in `part`, as the named checker would for the whole history.
+pub fn told(name: &str, part: &Part, packed: &Plain, invalid: usize, settings: &Settings) -> Report {
+    let run = Run { besides: packed.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
     let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).judge(&run, settings);
     if report.gave_up() {
         // The engine has already found the violation; only finding it again for the explanation failed.
-        let summary = format!("{invalid} of {} not linearizable.", text::count(plain.parts, "part"));
+        let summary = format!("{invalid} of {} not linearizable.", text::count(packed.parts, "part"));
         report = Report::invalid(name, summary);
         report.explanation.push("The budget ran out before a counterexample was found.".into());
     }
     let number = |at: usize| part.numbers.get(at).copied();
     report.core = report.core.into_iter().filter_map(number).collect();
     report.orders = report.orders.into_iter().filter_map(|one| one.renamed(number)).collect();
-    if let Numbers::Registers(history) = &plain.history {
+    if let Numbers::Registers(history) = &packed.history {
         let completed = history.operations.iter().filter(|operation| operation.returned != PENDING).count();
-        figures(&mut report, plain, history, completed);
+        figures(&mut report, packed, history, completed);
     }
     report
 }
 
-fn figures(report: &mut Report, plain: &Plain, history: &History, completed: usize) {
-    if plain.examples.conventions.nil_read == NilRead::Unknown {
+fn figures(report: &mut Report, packed: &Plain, history: &History, completed: usize) {
+    if packed.examples.conventions.nil_read == NilRead::Unknown {
         // A successful operation is missing from the compact history only if it read nil.
         let returned = history.operations.iter().filter(|call| call.returned != PENDING);
         let succeeded = returned.clone().filter(|call| !matches!(call.action, Action::Differs(_))).count();
         let used = returned.filter(|call| matches!(call.action, Action::Read(_))).count();
-        Reads { used, discarded: plain.operations[1].saturating_sub(succeeded) }.account(report);
+        Reads { used, discarded: packed.operations[1].saturating_sub(succeeded) }.account(report);
     }
     if report.verdict != Verdict::Unknown {
         // The report may be about the invalid registers only; the others were checked too.
         report.cover(coverage::OPERATIONS, completed, completed);
     }
     report.cover_operations(completed);
-    report.figure("parts", plain.parts as f64);
+    report.figure("parts", packed.parts as f64);
     report.figure("parts_monitored", 0.0);
     report.figure("operations", completed as f64);
     report.figure("indeterminate", (history.operations.len() - completed) as f64);
-    report.figure("without_information", plain.silent as f64);
+    report.figure("without_information", packed.silent as f64);
 }

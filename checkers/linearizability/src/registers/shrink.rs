@@ -1,12 +1,12 @@
-//! From a register's history that has no order to the fewest operations that have none.
+//! Shrinks a register's non-linearizable history to a minimal counterexample.
 //!
-//! Every step keeps this true: *if the original had an order, what is left would have one too*.
-//! So what is left explains, by itself, why the original has none. The steps are
+//! Every step preserves linearizability, so a non-linearizable result proves that the original is non-linearizable too.
+//! The steps are:
 //!
-//! - cutting the history off after the return at which every order fails;
-//! - leaving out operations, together with all that observed a value they set (if nothing that is
-//!   kept observed it, the operation can be taken out of any order);
-//! - taking a cas for a blind write of its new value, which it is wherever it took effect.
+//! - truncating the history after the return at which every order fails;
+//! - removing operations together with all observers of their values, since an unobserved operation can be dropped from
+//!   any linearization;
+//! - weakening a CAS to a blind write of its new value.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +22,18 @@ pub(super) struct Window {
     pub(super) members: Vec<Member>,
     /// The entry at whose return every order of the window fails.
     pub(super) stuck: usize,
-    /// None of the members can be left out (together with those that observed what it set).
+    /// Whether no member can be removed together with its observers.
     pub(super) minimal: bool,
 }
 
 /// One operation of a window.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Member {
-    /// Which entry of the key's history.
+    /// The index into the key's entries.
     pub(super) entry: usize,
     /// A cas of which only the value it set matters.
     pub(super) blind: bool,
-    /// An operation whose return comes after all that matters.
+    /// Whether the operation returns after the failure and is treated as pending.
     pub(super) open: bool,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn smallest(history: &KeyHistory<'_>, stuck: usize, deadline: Deadlin
     let window = Window { members: all, stuck, minimal: false };
     let mut shrinker = Shrinker { history, deadline, memory_bytes, window };
     shrinker.cut_off(stuck);
-    // Each round may open the way for the next; each makes the window smaller, so they end.
+    // Each round may enable further reductions. The window shrinks strictly, so the loop terminates.
     loop {
         let before = shrinker.size();
         shrinker.leave_out();
@@ -86,7 +86,7 @@ impl Shrinker<'_, '_> {
         (self.window.members.len(), sighted)
     }
 
-    /// Takes `members` for the window if they have no order.
+    /// Replaces the window with `members` if they are not linearizable.
     fn adopt(&mut self, members: Vec<Member>) -> bool {
         if members.len() < 2 && members.iter().all(|m| self.history.entry(m).returned.is_none()) {
             return false;
@@ -102,7 +102,7 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    /// Leaves out what was invoked after the fatal return, and forgets returns after it.
+    /// Drops operations invoked after the failing return, and treats later returns as pending.
     fn cut_off(&mut self, stuck: usize) {
         let entries = &self.history.entries;
         let Some((end, _)) = entries[stuck].returned else { return };
@@ -111,14 +111,14 @@ impl Shrinker<'_, '_> {
             let open = entries[member.entry].returned.as_ref().is_none_or(|(at, _)| *at > end);
             Member { open, ..*member }
         });
-        // An open read shows nothing.
+        // A pending read imposes no constraint.
         let members = members.filter(|m| !(m.open && entries[m.entry].op == RegisterOp::Read)).collect();
-        // Without another search: the one that got stuck has shown that this has no order, for
-        // what a register does to its state doesn't depend on whether the result is known.
+        // No new search is needed: the failed search covers this prefix, because a register's transitions do not depend
+        // on whether results are known.
         self.window = Window { members, stuck, minimal: false };
     }
 
-    /// Leaves out ever smaller pieces, oldest first.
+    /// Removes chunks of decreasing size, oldest first.
     fn leave_out(&mut self) {
         let mut piece = self.window.members.len().div_ceil(2);
         while piece > 0 {
@@ -137,8 +137,7 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    /// The members without a piece, and without all that observed what the piece, or what had to
-    /// go with it, set.
+    /// The members without a chunk and, transitively, without the observers of removed writes.
     fn without(&self, piece: std::ops::Range<usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
         let mut gone: Vec<bool> = (0..entries.len()).map(|i| piece.contains(&i)).collect();
@@ -188,8 +187,7 @@ mod tests {
     use crate::registers::history::Key;
     use crate::search::certify::flaw;
 
-    /// A history that a register can have had: operations take effect one after the other, and
-    /// each is stretched to both sides of that moment.
+    /// Generates a linearizable history by widening each operation of a sequential one around its linearization point.
     fn possible(seed: Seed, key: &Value) -> KeyHistory<'_> {
         let mut register = Register(0);
         let mut entries: Vec<KeyEntry> = Vec::new();
@@ -202,7 +200,7 @@ mod tests {
                 _ => RegisterOp::Cas { from: register.0, to: value(2) },
             };
             let ret = register.invoke(&op);
-            // Moments are unique: effects are 1000 apart, and stretches told apart by `n`.
+            // Times are unique: effects are 1000 apart, and `n` breaks ties between endpoints.
             let effect = (n + 5) * 1000;
             let (invoked, end) = (effect - draw(3, 40) * 100 - n, effect + draw(4, 40) * 100 + 50 + n);
             let indeterminate = op != RegisterOp::Read && draw(5, 4) == 0;
@@ -214,8 +212,7 @@ mod tests {
         KeyHistory { key, operations: Vec::new(), all: Vec::new(), entries, values, initial: 0, indeterminate: 0 }
     }
 
-    /// Leaving out and blinding never make an order impossible: else a correct target would be
-    /// blamed for what the explanation shows.
+    /// Otherwise a counterexample could blame a correct target.
     #[test]
     fn what_has_an_order_keeps_it() {
         let key = Value::from("");
@@ -229,7 +226,7 @@ mod tests {
                 memory_bytes: 1 << 20,
                 window: Window { members, stuck: 0, minimal: false },
             };
-            assert!(!shrinker.adopt(shrinker.window.members.clone()), "seed {seed}: it has an order");
+            assert!(!shrinker.adopt(shrinker.window.members.clone()), "seed {seed}: the history must be linearizable");
             for blind in [false, true] {
                 for member in &mut shrinker.window.members {
                     member.blind = blind && Seed(seed).decide(&[99, member.entry as u64]).chance(0.7);
@@ -239,7 +236,10 @@ mod tests {
                         let rest = shrinker.without(from..to);
                         let window = Window { members: shrinker.window.members.clone(), stuck: 0, minimal: false };
                         assert!(rest.len() < 12, "seed {seed}: {from}..{to} left nothing out");
-                        assert!(!shrinker.adopt(rest), "seed {seed}: without {from}..{to} it has none");
+                        assert!(
+                            !shrinker.adopt(rest),
+                            "seed {seed}: without {from}..{to} the history is not linearizable"
+                        );
                         shrinker.window = window;
                     }
                 }
@@ -247,8 +247,7 @@ mod tests {
         }
     }
 
-    /// What is left of a history without an order has none by the naive search either, and nothing
-    /// can be left out of it.
+    /// The naive search confirms that each counterexample is non-linearizable and minimal.
     #[test]
     fn cores_are_minimal_and_confirmed() {
         let key = Value::from("");
@@ -267,7 +266,7 @@ mod tests {
                     continue;
                 }
                 Outcome::NotLinearizable { stuck } => stuck,
-                Outcome::Unknown { .. } => panic!("seed {seed}: it is small"),
+                Outcome::Unknown { .. } => panic!("seed {seed}: a small history must be decided"),
             };
             let window = smallest(&history, stuck, deadline, 1 << 20);
             assert!(window.minimal, "seed {seed}");

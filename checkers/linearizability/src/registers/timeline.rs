@@ -1,20 +1,19 @@
-//! Operations drawn as overlapping intervals. Knows nothing of why they are shown.
+//! Draws operations as overlapping intervals.
 
 use duress_core::history::Time;
 
 /// One line of a timeline.
 pub(super) struct Row {
-    /// Who, where, and what.
+    /// The text columns: process, hosts, operation and result.
     pub(super) cells: Vec<String>,
-    /// When it began: position in the history, and time.
+    /// The invocation's position in the history and its time.
     pub(super) invoked: (u64, Time),
-    /// When it ended; `None` if nobody knows.
+    /// The completion, or `None` if the operation is indeterminate.
     pub(super) completed: Option<(u64, Time)>,
 }
 
-/// Draws rows under headings. Columns of the chart stand for the moments at which something began
-/// or ended, in order: what overlaps in the chart overlapped in time, but widths mean nothing.
-/// Times count from `origin`, the time of the first row's beginning.
+/// Draws rows under headings. Chart columns are the events in order, so overlaps are accurate but widths are not to
+/// scale. Times are relative to the earliest invocation.
 pub(super) fn draw(headings: &[&str], rows: &[Row]) -> Vec<String> {
     let origin = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
     let mut moments: Vec<u64> =

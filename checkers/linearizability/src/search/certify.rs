@@ -6,7 +6,7 @@ use super::entry::{Entry, Outcome};
 use super::spec::SequentialSpec;
 use super::wgl;
 
-/// Why an order of entries is no linearization; `None`: it is one. Linear in time.
+/// Returns the reason why `order` is not a linearization, or `None` if it is one. Linear time.
 pub(crate) fn flaw<S: SequentialSpec>(
     mut state: S,
     entries: &[Entry<S::Op, S::Ret>],

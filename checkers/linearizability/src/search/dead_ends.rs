@@ -1,7 +1,6 @@
-//! The orders of a few operations that have none: how far each gets, and what is impossible then.
+//! Enumerates the partial linearizations of a small counterexample and the point where each fails.
 //!
-//! Whoever doubts a verdict wants to see that no order was forgotten. So this tries them all, without any of
-//! the searches' short cuts, and only where operations are few.
+//! The enumeration uses none of the searches' shortcuts, so that a reader can see that no order was missed.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -11,18 +10,17 @@ use duress_checker_api::DeadEnd;
 use super::entry::Entry;
 use super::spec::SequentialSpec;
 
-/// Of more operations nobody reads the orders.
+/// Larger counterexamples have too many orders to be readable.
 const MOST: usize = 12;
 
-/// So many dead ends are told, the longest first.
+/// The maximum number of dead ends reported, longest first.
 const TOLD: usize = 8;
 
-/// So many steps are tried.
+/// The maximum number of steps tried.
 const STEPS: usize = 1 << 16;
 
-/// All ways on which operations get stuck, by what each ends in; only one of several orders that lead to the
-/// same. Empty if there is an order after all, and if there are too many to tell. `instead` is given the state in
-/// which an operation is impossible.
+/// Returns the dead ends, one per distinct operation set and state. Empty if the entries are linearizable or a limit is
+/// exceeded. `instead` describes the state in which an operation is impossible.
 ///
 /// Exponential in the number of entries, which is bounded.
 pub(crate) fn dead_ends<S>(
@@ -50,7 +48,7 @@ where
             let mut after = state.clone();
             let fits = match &entries[at].returned {
                 Some((_, ret)) => after.is_valid_step(&entries[at].op, ret),
-                // What may have happened is tried only where it changes something.
+                // An indeterminate operation is tried only if it changes the state.
                 None => {
                     after.invoke(&entries[at].op);
                     after != state

@@ -7,16 +7,16 @@ use super::spec::SequentialSpec;
 /// The calls of one object.
 pub(crate) type Entries<S> = [Entry<<S as SequentialSpec>::Op, <S as SequentialSpec>::Ret>];
 
-/// What an object's own method found.
+/// The result of a model-specific monitor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
-    /// There is an order.
+    /// The calls are linearizable.
     Order,
-    /// There is none: these calls, as indices, contradict each other, by the rule told in words.
+    /// The calls are not linearizable.
     Contradiction {
-        /// The calls; with them alone there is no order either.
+        /// The indices of calls that are non-linearizable on their own.
         calls: Vec<usize>,
-        /// Which rule they break.
+        /// The violated rule.
         rule: &'static str,
     },
 }
@@ -24,42 +24,39 @@ pub(crate) enum Found {
 /// One operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<O, R> {
-    /// What was asked.
+    /// The operation and its arguments.
     pub op: O,
-    /// When it was asked, on any scale; only the order counts.
+    /// The invocation time, on any scale; only the order matters.
     pub invoked: u64,
-    /// When it returned, on the same scale, and what. `None`: nobody knows whether it took or
-    /// will take effect. An operation that certainly had no effect must be left out.
+    /// The return time and result, or `None` if the operation is indeterminate. Operations that definitely had no
+    /// effect must be omitted.
     ///
-    /// Of a return and an invocation at the same moment, the invocation comes first.
+    /// Invocations precede returns at the same time.
     pub returned: Option<(u64, R)>,
-    /// Whatever the state, with this result the operation leaves it as it was: a read, say, or a
-    /// cas that didn't match. A promise of the caller's, which spares the search many branches;
-    /// `false` is always right.
+    /// Whether the operation, with this result, leaves every state unchanged, like a read or a CAS mismatch. The search
+    /// trusts this to prune branches; `false` is always safe.
     pub passive: bool,
 }
 
-/// What the search found.
+/// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// There is an order.
+    /// The history is linearizable.
     Linearizable {
-        /// One such order, as indices of entries. Indeterminate operations that are not in it
-        /// need not have happened.
+        /// One linearization, as entry indices. Omitted indeterminate operations need not have taken effect.
         order: Vec<usize>,
     },
-    /// There is none.
+    /// The history is not linearizable.
     NotLinearizable {
-        /// The entry at whose return every order fails; up to just before it there is one. What
-        /// was in progress then need not have happened but, if it did, gave the result that it
-        /// was to give.
+        /// The first entry at whose return every order fails. Operations in progress then are optional, but must
+        /// produce their recorded results if applied.
         stuck: usize,
     },
     /// The budget ran out.
     Unknown {
         /// The history is linearizable up to the return of this many of its operations.
         valid_up_to: usize,
-        /// What ran out.
+        /// The exhausted resource.
         limit: Limit,
     },
 }

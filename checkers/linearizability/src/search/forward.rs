@@ -1,11 +1,10 @@
-//! The forward search for any sequential specification: all configurations that the events so far
-//! can have led to, from return to return.
+//! The forward search for any sequential specification, which tracks all reachable configurations from return to
+//! return.
 //!
-//! Just-in-time linearization (Lowe, *Testing for Linearizability*, 2017, §5): at a return, each
-//! configuration in which the operation has not taken effect is replaced by those that follow from
-//! it by letting operations in progress take effect, the returning one last. Where
-//! [`super::wgl`] remembers every configuration of the whole history, this holds only those of one
-//! moment: where there is no order, or the state never repeats, it needs far less memory.
+//! This is just-in-time linearization (Lowe, *Testing for Linearizability*, 2017, §5): at a return, each configuration
+//! that has not applied the operation is expanded by applying in-flight operations, the returning one last. Unlike
+//! [`super::wgl`], it keeps only the current configurations, so it needs far less memory on invalid histories and when
+//! states never repeat.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -19,11 +18,11 @@ use super::wgl;
 /// The memory, in bytes, that a depth-first search may use before it gives way to a forward one.
 pub(crate) const FIRST_TRY: usize = 64 << 20;
 
-/// How many configurations are followed up between two looks at the clock.
+/// The number of expansions between deadline checks.
 const CLOCK_INTERVAL: u32 = 256;
 
-/// Searches depth first, which finds an order soonest where there is one, and forward if that takes
-/// too much memory. An order is only sure to be given if `certify`.
+/// Searches depth-first, which is fastest on valid histories, and falls back to the forward search if that needs too
+/// much memory. A linearization is guaranteed only with `certify`.
 pub(crate) fn either<S>(
     initial: S,
     entries: &[Entry<S::Op, S::Ret>],
@@ -44,7 +43,7 @@ where
             Outcome::Unknown { valid_up_to: valid_up_to.max(other), limit }
         }
         Some(outcome) => outcome,
-        // Too much is in progress for the forward search, so the rest of the memory goes to the first one.
+        // The concurrency is too high for the forward search, so retry depth-first with all the memory.
         None => wgl::search_until(initial, entries, deadline, memory_bytes),
     }
 }
@@ -58,7 +57,7 @@ where
     run(initial, entries, Deadline::after(budget.time), budget.memory_bytes)
 }
 
-/// Which operations in progress have taken effect, by their slots.
+/// The slots of in-flight operations that have taken effect.
 type Mask = u128;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -67,8 +66,7 @@ struct Configuration<S> {
     state: S,
 }
 
-/// Configurations, each with the sets of pending operations that were used, none of which holds
-/// another.
+/// Configurations, each with its minimal sets of consumed pending operations.
 struct Known<S> {
     known: HashMap<Configuration<S>, Vec<Mask>>,
     list: Vec<(Configuration<S>, Mask)>,
@@ -156,12 +154,12 @@ where
     Some(Outcome::Linearizable { order: Vec::new() })
 }
 
-/// What is in progress.
+/// The operations in flight at the current event.
 struct Moment<'e, S: SequentialSpec> {
     entries: &'e [Entry<S::Op, S::Ret>],
     /// Operations that will return, by their slots.
     open: Vec<Option<usize>>,
-    /// Operations of which nobody knows whether they took or will take effect.
+    /// The indeterminate operations invoked so far.
     pending: Vec<usize>,
 }
 
@@ -169,7 +167,7 @@ impl<S> Moment<'_, S>
 where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
-    /// Lets everything take effect that changes nothing here and never would.
+    /// Applies every passive operation that is legal in this state.
     fn settle(&self, configuration: &mut Configuration<S>) {
         for (slot, at) in self.open.iter().enumerate() {
             let Some(entry) = at.map(|at| &self.entries[at]).filter(|entry| entry.passive) else { continue };
@@ -180,14 +178,14 @@ where
         }
     }
 
-    /// The state after an operation that returned, if it fits.
+    /// The state after a completed operation, if its result is legal.
     fn step(&self, entry: &Entry<S::Op, S::Ret>, state: &S) -> Option<S> {
         let (_, ret) = entry.returned.as_ref()?;
         let mut state = state.clone();
         state.is_valid_step(&entry.op, ret).then_some(state)
     }
 
-    /// Everything that one more operation can lead to.
+    /// Emits every configuration reachable by one more operation.
     fn follow(&self, from: &Configuration<S>, used: Mask, mut to: impl FnMut(Configuration<S>, Mask)) {
         for (slot, at) in self.open.iter().enumerate() {
             let Some(entry) = at.map(|at| &self.entries[at]) else { continue };
@@ -203,7 +201,7 @@ where
         }
         for (rank, at) in self.pending.iter().enumerate() {
             let bit = 1 << rank;
-            // Of those that ask the same, the earliest is used first.
+            // Among identical operations, the earliest is used first.
             let twin = |earlier: usize| {
                 used & (1 << earlier) == 0 && self.entries[self.pending[earlier]].op == self.entries[*at].op
             };
@@ -212,7 +210,7 @@ where
             }
             let mut state = from.state.clone();
             state.invoke(&self.entries[*at].op);
-            // Without an effect it is better kept for later.
+            // Save an operation that has no effect here for later.
             if state != from.state {
                 let mut configuration = Configuration { done: from.done, state };
                 self.settle(&mut configuration);

@@ -1,25 +1,20 @@
-//! Is there an order? The search for a linearization, for any sequential specification.
+//! The depth-first search for a linearization, for any sequential specification.
 //!
-//! Wing and Gong, *Testing and Verifying Concurrent Objects* (JPDC 1993), as improved by Lowe,
-//! *Testing for Linearizability* (2017): operations are linearized one at a time in depth-first
-//! order, and a configuration (which operations have been linearized, and the state they led to)
-//! is never explored twice. Candidates come from a doubly linked list of calls and returns from
-//! which linearized operations are lifted (§4 of Lowe). On top of that:
+//! Wing and Gong, *Testing and Verifying Concurrent Objects* (JPDC 1993), as improved by Lowe, *Testing for
+//! Linearizability* (2017): operations are linearized one at a time, and a configuration (the set of linearized
+//! operations and the resulting state) is never explored twice. Candidates come from a doubly linked list of calls and
+//! returns from which linearized operations are lifted (§4 of Lowe). In addition:
 //!
-//! - *Passive operations are taken at once*, without a branch. If an operation that never changes
-//!   the state may come next and gives its recorded result, it can be moved to the front of any
-//!   linearization of what remains. (Not so for one that only happens to change nothing here: a
-//!   write of the value already held may be needed later.)
-//! - *What returns first is tried first.* One that is in progress for long and is taken too soon shows that only when
-//!   it is over, after every order of all that happened meanwhile has been tried.
-//! - *Indeterminate operations* may come at any time after their invocation, or never. They are
-//!   kept apart from the list, are never required, and are tried last and only where they change
-//!   the state. A configuration that has used up more of them than one seen before, and is the
-//!   same otherwise, can do no more than that one could, and is dropped. Of those that ask the same, the
-//!   earliest is used first.
+//! - *Passive operations are applied without branching.* An eligible operation that never changes the state and gives
+//!   its recorded result can be moved to the front of any remaining linearization. This does not hold for a write of
+//!   the current value, which may be needed later.
+//! - *Candidates are tried in return order.* Applying a long-running operation too early fails only at its return,
+//!   after every order of the intervening operations has been tried.
+//! - *Indeterminate operations* may take effect at any time after their invocation, or never. They are kept outside the
+//!   list and tried last, only where they change the state. A configuration is dropped if an otherwise equal one
+//!   consumed a subset of them. Among identical ones, the earliest is used first.
 //!
-//! Time and memory are exponential in the number of operations in progress at once, and linear
-//! in the length of the history.
+//! Time and memory are exponential in the concurrency and linear in the length of the history.
 
 use std::collections::HashMap;
 use std::collections::hash_map::DefaultHasher;
@@ -51,9 +46,9 @@ where
     Search::new(initial, operations).run(deadline, memory_bytes)
 }
 
-/// Looks for an order for at most half of the time that is left, without coming back to a configuration because other
-/// indeterminate operations lead there, too: where many of those are alike, that is nearly all of a search. If it finds
-/// none, `exact` has the say.
+/// Spends up to half of the remaining time on an incomplete search that merges configurations differing only in their
+/// consumed indeterminate operations. Those dominate the cost when many operations are alike. Falls back to `exact` if
+/// no linearization is found.
 pub(crate) fn thrifty_or<S>(
     initial: S,
     operations: &[Entry<S::Op, S::Ret>],
@@ -75,14 +70,14 @@ where
     }
 }
 
-/// How many configurations are explored between two looks at the clock.
+/// The number of configurations explored between deadline checks.
 const CLOCK_INTERVAL: u32 = 256;
 
 /// Estimated bytes per remembered configuration beyond its contents: two allocations, the hash
 /// table's slot at its usual load, the list of indeterminate sets.
 const CONFIGURATION_OVERHEAD: usize = 128;
 
-/// Among so many indeterminate operations before one, another is looked for that asks the same.
+/// How far back to look for an identical indeterminate operation.
 const TWIN_WITHIN: usize = 256;
 
 /// A step of the order being built.
@@ -106,14 +101,14 @@ struct Branch<S> {
 /// Where to look for the next candidate.
 #[derive(Clone, Copy)]
 enum Cursor {
-    /// At the determinate operation that so many return before.
+    /// At the determinate operation with this return rank.
     Returned(usize),
     /// At this indeterminate operation.
     Indeterminate(usize),
 }
 
-/// Linearized determinate operations without the leading and trailing words that are full or
-/// empty, and the state. In a long history nearly all of it is one of these.
+/// The state and the set of linearized determinate operations. The bit set omits leading full and trailing empty words,
+/// which make up most of a long history.
 #[derive(PartialEq, Eq, Hash)]
 struct Configuration<S> {
     skipped: usize,
@@ -125,11 +120,11 @@ struct Search<'a, S: SequentialSpec> {
     entries: &'a [Entry<S::Op, S::Ret>],
     /// Determinate operations in the order of their invocations, as indices of entries.
     returned: Vec<usize>,
-    /// Of each determinate operation, how many returned before it.
+    /// Each determinate operation's rank in return order.
     rank: Vec<usize>,
     /// Indeterminate operations in the order of their invocations, as indices of entries.
     indeterminate: Vec<usize>,
-    /// Of each of those, an earlier one that asks the same.
+    /// For each indeterminate operation, an earlier identical one.
     twin: Vec<Option<usize>>,
     list: List,
     linearized: Bits,
@@ -140,10 +135,9 @@ struct Search<'a, S: SequentialSpec> {
     /// Configurations seen, each with the sets of indeterminate operations that they had used.
     seen: HashMap<Configuration<S>, Vec<Box<[u64]>>, BuildHasherDefault<DefaultHasher>>,
     seen_bytes: usize,
-    /// Whether those sets are all taken for the same.
+    /// Whether `seen` ignores the sets of consumed indeterminate operations.
     thrifty: bool,
-    /// The latest first remaining return that any configuration had: everything that returned
-    /// before it has an order. By rank among returns, and the operation.
+    /// The furthest blocking return reached, as (return rank, operation). The history is linearizable before it.
     furthest: (usize, usize),
 }
 
@@ -259,7 +253,7 @@ where
             }
             let mut state = self.state.clone();
             state.invoke(&entry.op);
-            // Without an effect it is better kept for later.
+            // Save an operation that has no effect here for later.
             if state != self.state {
                 return Some((Step::Indeterminate(i), state));
             }
@@ -275,7 +269,7 @@ where
         self.list.returns(node)
     }
 
-    /// Takes every passive step that may come now. Whether all is done then.
+    /// Applies every eligible passive operation. Returns whether the linearization is complete.
     fn settle(&mut self) -> bool {
         let mut node = self.list.first();
         while let Some(i) = self.list.call(node) {
@@ -284,7 +278,7 @@ where
             let mut state = self.state.clone();
             let fits = entry.returned.as_ref().is_some_and(|(_, ret)| state.is_valid_step(&entry.op, ret));
             if fits && entry.passive && state == self.state {
-                // Its return may be the very next node, which is gone then too.
+                // The next node may be this operation's return, which is lifted too.
                 let next = if self.list.returns(next) == Some(i) { self.list.next[next] } else { next };
                 self.take(Step::Returned(i));
                 node = next;
@@ -312,7 +306,7 @@ where
         self.order.push(step);
     }
 
-    /// Undoes the last choice and what followed from it. Where to go on from there.
+    /// Undoes the last choice and its consequences, and returns the cursor to resume from.
     fn retreat(&mut self) -> Option<Cursor> {
         let branch = self.branches.pop()?;
         for step in self.order.drain(branch.length..).rev() {
@@ -331,7 +325,7 @@ where
         })
     }
 
-    /// Notes the present configuration. False if it, or a better one, has been seen before.
+    /// Records the current configuration. Returns false if a visited one equals or dominates it.
     fn remember(&mut self) -> bool {
         let (skipped, words) = self.linearized.window();
         let key = Configuration { skipped, words: words.into(), state: self.state.clone() };
@@ -360,8 +354,7 @@ fn is_subset(of: &[u64], whole: &[u64]) -> bool {
     of.len() <= whole.len() && of.iter().zip(whole).all(|(a, b)| a & !b == 0)
 }
 
-/// Calls (even nodes) and returns (odd nodes) in the order of their moments, in a ring closed by
-/// one more node.
+/// Calls (even nodes) and returns (odd nodes) in time order, in a circular list with a sentinel.
 struct List {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -421,9 +414,9 @@ impl List {
 /// A set of small numbers.
 struct Bits {
     words: Vec<u64>,
-    /// No word before this one has a gap.
+    /// All words before this index are full.
     low: usize,
-    /// No word from this one on has a member.
+    /// All words from this index on are empty.
     high: usize,
 }
 
@@ -452,7 +445,7 @@ impl Bits {
         }
     }
 
-    /// How many full words lead, and the words from there to the last with a member.
+    /// The number of leading full words, and the remaining words up to the last non-empty one.
     fn window(&self) -> (usize, &[u64]) {
         (self.low, &self.words[self.low..self.high.max(self.low)])
     }

@@ -1,12 +1,12 @@
-//! Long histories: within the budget, and the same whatever the number of threads.
+//! Long histories are decided within the budget, independently of the thread count.
 
 use duress_checker_api::{Judge, RegisterOp, Report, Run, Settings, Verdict};
 use duress_core::history::{Client, Completion, Event, EventKind, Function, Invocation, Outcome, Process, Time, Value};
 use duress_core::seed::Seed;
 use duress_linearizability::registers::Linearizable;
 
-/// What a correct service could have answered: `processes` clients on `keys` registers, of which
-/// each is retired after `per_key` operations; a few operations are indeterminate.
+/// Generates a linearizable history of `processes` clients on `keys` registers, which are used in turn. A few
+/// operations are indeterminate.
 fn history(seed: Seed, operations: u64, keys: u64, processes: u64, corrupt: Option<u64>) -> Vec<Event> {
     struct Busy {
         process: u64,

@@ -1,4 +1,4 @@
-//! A growing history whose register never rests, with more values than are remembered.
+//! Online checking of a register that is never idle, with enough values to recycle their IDs.
 
 use duress_checker_api::{Budget, RegisterOp};
 use duress_linearizability::engine::online::{Online, State};
@@ -6,7 +6,7 @@ use duress_linearizability::engine::online::{Online, State};
 #[test]
 fn values_are_told_apart_after_old_ones_were_forgotten() {
     let mut online = Online::new(0, Budget::default());
-    // Always in progress, so that the register's history is never begun anew.
+    // This write stays in flight, so that the key's state is never reset.
     online.invoke(0, 0, RegisterOp::Write(1_000_000));
     for value in 1..8_000 {
         online.invoke(1, 0, RegisterOp::Write(value));
@@ -18,6 +18,6 @@ fn values_are_told_apart_after_old_ones_were_forgotten() {
     assert_eq!(online.ok(2, Some(1_000_000)), None, "the write in progress may take effect");
     assert_eq!(online.state(0), State::Valid);
     online.invoke(2, 0, RegisterOp::Read);
-    assert!(online.ok(2, Some(7_999)).is_some(), "what was overwritten does not come back");
+    assert!(online.ok(2, Some(7_999)).is_some(), "a stale read must be rejected");
     assert!(matches!(online.state(0), State::Invalid(_)));
 }

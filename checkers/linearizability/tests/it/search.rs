@@ -11,7 +11,7 @@ use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 type RegisterEntry = Entry<RegisterOp<u8>, RegisterRet<u8>>;
 
-/// One operation of a tiny history: who, what, and when it was invoked and returned.
+/// One operation of a tiny history, with its process.
 #[derive(Clone, Debug)]
 struct Tiny {
     process: u64,
@@ -199,7 +199,7 @@ fn the_search_agrees_with_two_naive_ones() {
         }
         invalid += u32::from(!expected);
 
-        // And the checker: without the cas that didn't match, which prove nothing to it.
+        // Compare the checker too. It ignores CAS mismatches.
         let known: Vec<&RegisterEntry> =
             entries.iter().filter(|entry| !matches!(entry.returned, Some((_, RegisterRet::Mismatch)))).collect();
         let expected = brute_force(&known, &Register(0), (1 << known.len()) - 1);
@@ -212,8 +212,8 @@ fn the_search_agrees_with_two_naive_ones() {
     assert!(invalid > 800 && indeterminate > 2_000, "{invalid} invalid, {indeterminate} with indeterminate operations");
 }
 
-/// Up to the return of `stuck`, and with what is in progress then never having to happen, there is
-/// no order; up to just before it there is one.
+/// Asserts that the prefix is linearizable just before the return of `stuck` but not at it, with in-flight operations
+/// optional.
 fn assert_stuck(entries: &[RegisterEntry], stuck: usize) {
     let (end, _) = entries[stuck].returned.clone().expect("it returned");
     let cut = |last: u64| -> Vec<RegisterEntry> {
@@ -225,7 +225,7 @@ fn assert_stuck(entries: &[RegisterEntry], stuck: usize) {
                 entry.returned = entry.returned.filter(|(at, _)| *at <= last);
                 entry
             })
-            // What is in progress and was to change nothing may be left out.
+            // In-flight passive operations can be omitted.
             .filter(|entry| entry.returned.is_some() || !(entry.passive || entry.op == RegisterOp::Read))
             .collect()
     };
@@ -236,8 +236,7 @@ fn assert_stuck(entries: &[RegisterEntry], stuck: usize) {
     }
 }
 
-/// Writes at once of which nobody can tell the order, then a read of a value never written: the
-/// search has to visit every subset.
+/// Concurrent writes and a read of an unwritten value, which force the search to visit every subset.
 fn hard(writes: u64) -> Vec<RegisterEntry> {
     let write = |i: u64| Entry {
         op: RegisterOp::Write(i as u8),

@@ -42,7 +42,7 @@ pub(crate) struct Revisions {
     sightings: BTreeMap<i64, BTreeMap<SmolStr, Sighting>>,
     /// The highest revision in any response.
     last: i64,
-    /// The most keys that one range counted.
+    /// The largest key count of any range.
     pub(crate) largest_range: i64,
 }
 

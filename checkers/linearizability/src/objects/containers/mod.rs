@@ -1,4 +1,4 @@
-//! Queues, stacks, priority queues, deques and bags: what is put in is taken out once, in some order.
+//! Decodes histories of queues, stacks, priority queues, deques and bags.
 
 pub(crate) mod packed;
 
@@ -13,12 +13,12 @@ use crate::object::{Call, Object};
 use crate::search::entry::{Entries, Found};
 use crate::{monitor, search};
 
-/// Containers, one per key, empty at first.
+/// One initially empty container per key.
 #[derive(Clone, Copy)]
 pub(crate) struct Containers(pub Discipline);
 
 impl Containers {
-    /// What an operation does, by its name; the element that is put in is not known here.
+    /// Maps a function name to an operation. Insertions get a placeholder element.
     fn does(&self, function: &Function) -> Option<ContainerOp> {
         let [insert, front] = [ContainerOp::Insert(0), ContainerOp::InsertFront(0)];
         let name = function.name().replace('_', "-");
@@ -96,15 +96,15 @@ impl Object for Containers {
         Container::new(self.0)
     }
 
-    /// Its elements, the next one first; of a stack, the last that was put in last.
+    /// The state lists the elements in removal order, or bottom to top for a stack.
     fn begin(&self, state: &Value, values: &mut Values) -> Result<Vec<ContainerOp>, String> {
         let elements = state.as_elements().ok_or_else(|| format!("{state} is no collection"))?;
         elements.iter().map(|element| Ok(ContainerOp::Insert(self.item(element, values)?))).collect()
     }
 
-    /// Each element is put in once, so what came out before it was put in, or never was, had been there
-    /// at first; in the order in which it came out. What else was there never came out, and forbids
-    /// something at most. Can't be told where elements are put in or come out several times, or at two ends.
+    /// With unique insertions, an element seen before or without its insertion was present initially, in the order
+    /// seen. Other initial elements could only add constraints. Returns `None` for deques and for repeated insertions
+    /// or removals.
     fn pasts(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
         let mut inserted: BTreeMap<i64, u64> = BTreeMap::new();
         for entry in entries {
@@ -120,7 +120,7 @@ impl Object for Containers {
         let mut taken: BTreeMap<i64, u64> = BTreeMap::new();
         for entry in entries {
             let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned else { continue };
-            // Whoever sees one again that is out already, sees another one.
+            // An element seen after its removal must be a duplicate.
             let again = match entry.op {
                 ContainerOp::Peek | ContainerOp::PeekBack => taken.get(item).is_some_and(|out| entry.invoked > *out),
                 _ => taken.insert(*item, *end).is_some(),
@@ -185,7 +185,7 @@ impl Object for Containers {
                     let taken = ContainerRet::Taken(Some(self.item(value, values)?));
                     calls.push(Call::new(ContainerOp::Remove, Some(taken)));
                 }
-                // It ends when there is no more.
+                // A drain ends with an empty result.
                 calls.push(Call::look(ContainerOp::Remove, ContainerRet::Taken(None)));
                 Ok(())
             }
@@ -210,8 +210,7 @@ impl Object for Containers {
         monitor::judge(self.0, entries)
     }
 
-    /// All that is about one element goes together; looking into an empty container goes alone. An
-    /// element that was seen but never taken is about nothing else either.
+    /// All calls on one element form a class, even if it is only peeked. Each empty result is its own class.
     fn classes(&self, entries: &Entries<Container>) -> Vec<Option<u64>> {
         let empty = |at: usize| Some(at as u64 + (1 << 63));
         let class = |(at, entry): (usize, &search::Entry<ContainerOp, ContainerRet>)| match (&entry.op, &entry.returned)

@@ -12,8 +12,8 @@ use duress_linearizability::models::register::{Register, RegisterRet};
 use duress_linearizability::search::{Entry, Outcome, wgl};
 use duress_synth::{Anomaly, Label, Options, registers};
 
-/// A tiny history. Two in three have random results; the rest are what a register did, a third of
-/// those with a result changed.
+/// Generates a tiny history. Two thirds have random results. The rest come from a real register, and a third of those
+/// have one corrupted result.
 fn tiny(seed: Seed) -> History {
     let draw = |key: &[u64], below: u64| seed.decide(key).below(below);
     let count = 2 + draw(&[0], 8) as usize;
@@ -119,14 +119,14 @@ fn is_possible(operations: &[Operation]) -> bool {
     naive(operations, 0, (1 << operations.len()) - 1, &mut Vec::new())
 }
 
-/// What of a history counts up to a return, with what is in progress then left pending.
+/// The prefix up to a return, with in-flight operations marked pending.
 fn until(history: &History, last: u32) -> Vec<Operation> {
     let before = history.operations.iter().filter(|op| op.invoked < last);
     let cut = before.map(|op| Operation { returned: if op.returned > last { PENDING } else { op.returned }, ..*op });
     cut.filter(|op| op.returned != PENDING || matches!(op.action, Action::Write(_) | Action::Cas { .. })).collect()
 }
 
-/// Where there is no order, the operation that is blamed.
+/// The failing operation, if the history is not linearizable.
 fn stuck(answer: &engine::KeyAnswer) -> Option<usize> {
     match answer.outcome {
         Outcome::Linearizable { .. } => None,
@@ -202,7 +202,7 @@ fn the_engine_agrees_with_the_general_search() {
         let found = engine::search(0, &entries, &Budget::default());
         let same = match (&oracle, &found) {
             (Outcome::Linearizable { .. }, Outcome::Linearizable { .. }) => true,
-            // What is refuted cheaply is refuted by the first to see what can't be, which may come later.
+            // Direct refutation reports the first impossible value, which may come after the first failure.
             (Outcome::NotLinearizable { stuck: a }, Outcome::NotLinearizable { stuck: b }) => {
                 entries[*a].returned.as_ref().map(|r| r.0) <= entries[*b].returned.as_ref().map(|r| r.0)
             }
@@ -259,7 +259,7 @@ fn crowd(writes: u32, reads: &[u32]) -> History {
         let invoked = writes + 2 * i as u32;
         operations.push(Operation { key: 0, action: Action::Read(*value), invoked, returned: invoked + 1 });
     }
-    // Not for the zones.
+    // A mismatch disables the zones method.
     operations.push(Operation { key: 0, action: Action::Differs(u32::MAX), invoked: 200_000, returned: 200_001 });
     History { operations, keys: 1, initial: 0 }
 }
@@ -303,7 +303,7 @@ fn a_budget_that_runs_out_is_unknown() {
         operations.push(Operation { key: 0, action: Action::Write(i % 3), invoked: 200 + i, returned: PENDING });
     }
     operations.push(Operation { key: 0, action: Action::Read(4), invoked: 900, returned: 950 });
-    // Who asks for an order has that search alone.
+    // Certification forces the forward search.
     let history = History { operations, keys: 1, initial: 0 };
     let none = Budget { time: std::time::Duration::ZERO, ..Budget::default() };
     let answer = &engine::check(&history, &none, true)[0];
@@ -332,12 +332,12 @@ fn a_search_goes_on_where_a_budget_ended_it() {
             memory_bytes += memory_bytes / 4 + 1_000;
             rounds += 1;
         };
-        assert!(rounds > 1, "seed {seed}: the memory was never too little");
+        assert!(rounds > 1, "seed {seed}: the memory limit was never reached");
         assert_eq!(&answer, whole, "seed {seed}");
     }
 }
 
-/// Whoever asks for an order has the forward search alone.
+/// Certification forces the forward search, which serves as the reference.
 #[test]
 fn diving_changes_no_verdict_where_much_is_in_progress_and_pending() {
     let mut dived = 0;
@@ -355,7 +355,7 @@ fn diving_changes_no_verdict_where_much_is_in_progress_and_pending() {
     assert!(dived > 30, "{dived}");
 }
 
-/// Long enough for choices to be forgotten, and for windows that begin in the middle of things.
+/// The histories are long enough to discard choice points and to start windows among in-flight operations.
 #[test]
 fn dives_and_windows_change_no_answer() {
     let (mut dived, mut invalid) = (0, 0);
@@ -381,13 +381,13 @@ fn dives_and_windows_change_no_answer() {
     assert!(dived.min(invalid) > histories() / 100, "{dived} dived, {invalid} invalid");
 }
 
-/// For twenty clients that takes a hundred times as long.
+/// With twenty clients, the forward search takes a hundred times as long.
 #[test]
 fn a_crowded_register_needs_no_search_of_all_configurations() {
     let options = Options { operations: 20_000, clients: 20, values: Some(5), ..Options::default() };
     let mut history = registers(Seed(1), &options).history;
     assert_eq!(engine::check(&history, &Budget::default(), false)[0].method, Method::Dive);
-    // Nor does what is wrong with it, long after the crowd has left.
+    // A violation long after the concurrent section needs no full search either.
     let end = 2 * history.operations.len() as u32;
     let alone = (0..400).map(|at| Action::Write(at % 2)).chain([Action::Read(0)]).zip((end..).step_by(2));
     history.operations.extend(alone.map(|(action, at)| Operation { key: 0, action, invoked: at, returned: at + 1 }));
@@ -420,7 +420,7 @@ fn the_verifier_refuses_what_is_no_order() {
     assert_eq!(verify(&history, 0, &[2, 0, 1]), Err(Flaw::Late(0)));
 }
 
-/// Who keeps every way in which these may have happened doesn't get far.
+/// Tracking every combination of the timed-out operations would exceed the budget.
 #[test]
 fn a_long_history_with_many_timeouts_needs_little_memory() {
     let options = Options { operations: 30_000, clients: 10, indeterminate: 0.1, ..Options::default() };

@@ -1,5 +1,4 @@
-//! The engine on growing histories: after every event it says what the naive search says of the
-//! history so far, and it needs no more memory the longer the history.
+//! The online checker agrees with the naive search after every event, and its memory does not grow with the history.
 
 use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::registers::{Action, History, Operation, PENDING};
@@ -10,11 +9,11 @@ use duress_synth::{Anomaly, Options, registers};
 /// How an operation without a return ends.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum End {
-    /// It doesn't.
+    /// The operation never completes.
     Never,
-    /// Nobody knows, from this event on.
+    /// The operation becomes indeterminate at this event.
     Info(u32),
-    /// It failed, at this event.
+    /// The operation fails at this event.
     Fail(u32),
 }
 
@@ -34,7 +33,7 @@ fn seen(action: Action) -> Option<u32> {
     }
 }
 
-/// Whether what of a history counts up to an event has an order.
+/// Whether the prefix up to an event is linearizable.
 fn is_possible_until(history: &History, ends: &[End], now: u32) -> bool {
     let alive = history.operations.iter().zip(ends).filter(|(_, end)| !matches!(end, End::Fail(at) if *at <= now));
     let operations = alive.map(|(operation, _)| *operation).collect();
@@ -49,10 +48,10 @@ fn every_prefix_is_judged_as_the_naive_search_does() {
         history.operations.retain(|operation| !matches!(operation.action, Action::Differs(_)));
         let draw = |what, n: usize, below| Seed(seed).decide(&[what, n as u64]).below(below) as u32;
         let mut ends = Vec::new();
-        // (place, operation, its end)
+        // (position, operation, is completion)
         let mut events: Vec<(u32, usize, bool)> = Vec::new();
         for (n, operation) in history.operations.iter_mut().enumerate() {
-            // Room for ends between the places.
+            // Leave room for completions between the positions.
             operation.invoked *= 16;
             let later = operation.invoked + 1 + draw(100, n, 80) / 16 * 16 + n as u32;
             let end = match draw(101, n, 3) {
@@ -76,7 +75,7 @@ fn every_prefix_is_judged_as_the_naive_search_does() {
             let Operation { action, returned, .. } = history.operations[n];
             let found = match (is_end, ends[n]) {
                 (false, _) => {
-                    online.invoke(n as u64, 0, asked(action).expect("the others were left out"));
+                    online.invoke(n as u64, 0, asked(action).expect("mismatches were filtered out"));
                     None
                 }
                 (true, End::Info(_)) => {
@@ -100,7 +99,7 @@ fn every_prefix_is_judged_as_the_naive_search_does() {
     assert!(violations > super::histories() / 40 && violations < super::histories() / 5, "{violations}");
 }
 
-/// Feeds a generated history. The first violation, and the most bytes that were in use.
+/// Feeds a generated history. Returns the first violation, the peak memory and the checker.
 fn feed(history: &History) -> (Option<Violation>, usize, Online) {
     let mut events: Vec<(u32, usize)> = Vec::new();
     for (n, operation) in history.operations.iter().enumerate() {
@@ -113,7 +112,7 @@ fn feed(history: &History) -> (Option<Violation>, usize, Online) {
     for (at, (place, n)) in events.into_iter().enumerate() {
         let Operation { key, action, invoked, returned } = history.operations[n];
         if place == invoked {
-            online.invoke(n as u64, key, asked(action).expect("none are generated that differ"));
+            online.invoke(n as u64, key, asked(action).expect("the generator produces no mismatches"));
             if returned == PENDING {
                 online.info(n as u64);
             }

@@ -1,5 +1,4 @@
-//! Windows cut out of histories: whatever was before, and whoever was at work then, what has an order has none that
-//! shows it wrong.
+//! An excerpt of a linearizable history is never reported as invalid.
 
 use duress_checker_api::{Initial, Run, Settings, Verdict};
 use duress_core::seed::Seed;
@@ -10,7 +9,7 @@ use super::fuzz::count;
 use super::oracle;
 use super::tiny::{self, Draws};
 
-/// The part of a history that begins with some entry, as it is read where nothing else is known.
+/// Parses the suffix that starts at `entry` as a standalone excerpt.
 fn from(history: &Imported, entry: usize) -> Imported {
     let mut text = Vec::new();
     write(history, Format::Edn, &mut text).expect("memory can be written to");
@@ -27,7 +26,7 @@ fn no_part_of_a_valid_history_is_invalid() {
         let judge = super::named(model).expect("it is one of the models");
         let mut valid = 0;
         let mut parts = 0;
-        // Even ones are not corrupted: others may contradict themselves so that they aren't read.
+        // Even seeds are uncorrupted. Corrupted histories may fail to parse.
         for seed in (3_000_000..3_000_000 + (count() / 150).clamp(200, 20_000)).step_by(2) {
             let history = tiny::history(model, Seed(seed));
             if !oracle::is_linearizable(model, &history, &None) {

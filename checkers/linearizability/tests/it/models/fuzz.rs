@@ -6,7 +6,7 @@ use duress_formats::Imported;
 
 use super::{oracle, tiny};
 
-/// How many histories of all models together, unless the environment says otherwise.
+/// The default number of histories across all models.
 const HISTORIES: u64 = 210_000;
 
 pub(crate) fn count() -> u64 {
@@ -28,8 +28,7 @@ pub(crate) fn judge(model: &str, history: &Imported, certify: bool) -> Report {
     model.judge(&Run::imported(history), &Settings { certify, ..Settings::default() })
 }
 
-/// Histories of one model. How many were valid and invalid, and how many of each were judged
-/// without a search.
+/// Compares one model with the oracle. Returns the valid and invalid counts for the search, then for the monitors.
 fn compare(model: &str, seeds: std::ops::Range<u64>) -> [u64; 4] {
     let mut counts = [0; 4];
     for seed in seeds {

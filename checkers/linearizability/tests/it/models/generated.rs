@@ -73,7 +73,7 @@ fn few_operations_show_a_stale_read_where_values_repeat() {
     assert!(sizes.len() > 10 && sizes[sizes.len() * 9 / 10] <= 12, "{sizes:?}");
 }
 
-/// Without the one wrong read these are valid, so a story without it blames the innocent.
+/// These histories are valid without the planted read, so every counterexample must include it.
 #[test]
 fn the_read_that_is_wrong_is_blamed() {
     for model in models() {

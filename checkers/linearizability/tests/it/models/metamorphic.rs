@@ -1,4 +1,4 @@
-//! Changes to a history of which it is known what they do to the verdict.
+//! Metamorphic tests: transformations of a history with a known effect on the verdict.
 
 use duress_checker_api::Verdict;
 use duress_core::history::{Moment, Operation, Outcome, Value};
@@ -9,17 +9,17 @@ use duress_synth::models;
 use super::fuzz::{count, judge};
 use super::tiny::{self, Draws};
 
-/// How many histories of each model.
+/// The seeds used for each model.
 fn seeds() -> std::ops::Range<u64> {
     1_000_000..1_000_000 + (count() / 300).clamp(100, 20_000)
 }
 
-/// Histories that say nothing are neither.
+/// Counts histories without observations, whose verdict is unknown, as valid.
 fn is_valid(model: &str, history: &Imported) -> bool {
     judge(model, history, false).verdict != Verdict::Invalid
 }
 
-/// Every number of a value replaced.
+/// Maps every number in a value.
 fn renamed(value: &Value, rename: &impl Fn(i64) -> i64) -> Value {
     let all = |items: &[Value]| items.iter().map(|item| renamed(item, rename)).collect();
     match value {
@@ -40,7 +40,7 @@ fn renamed(value: &Value, rename: &impl Fn(i64) -> i64) -> Value {
 #[test]
 fn renaming_values_changes_nothing() {
     for model in models() {
-        // Offsets, counts and tokens are no names; priorities keep their order.
+        // Offsets and counts cannot be renamed; tokens and priorities must keep their order.
         if matches!(model, "append-log" | "counter") {
             continue;
         }
@@ -58,7 +58,7 @@ fn renaming_values_changes_nothing() {
     }
 }
 
-/// The history with every moment moved; the operations' order follows.
+/// Remaps every event position and sorts the operations again.
 fn moved(history: &Imported, place: impl Fn(u64) -> u64) -> Imported {
     let mut other = history.clone();
     let to = |moment: Moment| Moment { index: place(moment.index), ..moment };
@@ -105,7 +105,7 @@ fn widening_an_interval_never_makes_a_history_invalid() {
             match draws.below(&[52], 3) {
                 0 => operation.invoked.index = 1,
                 1 => operation.completed.iter_mut().for_each(|end| end.index = 10_000),
-                // Nobody knows how it ended: it may have done what it did, or nothing.
+                // An indeterminate operation may have its original effect or none.
                 _ if operation.outcome == Outcome::Ok => {
                     (operation.outcome, operation.result, operation.completed) = (Outcome::Info, None, None);
                 }
@@ -130,13 +130,13 @@ fn dropping_an_operation_that_nobody_needs_changes_nothing() {
                 Imported { operations, ..history.clone() }
             };
             let valid = is_valid(model, &history);
-            // What failed tells nothing, but a cas.
+            // Failed operations other than CAS impose no constraint.
             let rest = without(&|o| o.outcome != Outcome::Fail || o.op.f.name() == "cas");
             assert_eq!(valid, is_valid(model, &rest), "{model} seed {seed}: {history:#?}");
-            // What is pending only ever helps.
+            // Indeterminate operations can only add linearizations.
             let rest = without(&|o| o.outcome != Outcome::Info);
             assert!(valid || !is_valid(model, &rest), "{model} seed {seed}: {history:#?}");
-            // Reads that don't return tell nothing.
+            // Indeterminate reads impose no constraint.
             let rest = without(&|o| o.outcome != Outcome::Info || !o.op.f.reads());
             assert_eq!(valid, is_valid(model, &rest), "{model} seed {seed}: {history:#?}");
         }

@@ -1,4 +1,4 @@
-//! Models of foreign histories against naive searches, and what they say to people.
+//! Tests of the built-in models against naive searches, and of their reports.
 
 mod excerpts;
 mod fuzz;

@@ -1,5 +1,4 @@
-//! The ultimate oracle: what each model means, written down once more on the values of histories,
-//! and a search that tries every order.
+//! The reference oracle: an independent specification of each model on history values, and an exhaustive search.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -20,7 +19,7 @@ fn nil_if_none(value: Option<Value>) -> Value {
     value.unwrap_or(Value::Nil)
 }
 
-/// Lets an operation take effect. What it returns, or nothing if it can't be done.
+/// Applies an operation and returns its result, or `None` if it is illegal.
 pub(crate) fn answer(
     model: &str,
     state: &mut State,
@@ -134,8 +133,8 @@ pub(crate) fn answer(
     })
 }
 
-/// The state after an operation that returned this, or of which nobody knows what it returned.
-/// Nothing if that can't be.
+/// The state after an operation with this result, or `None` if it is illegal. An indeterminate operation has no
+/// `result`.
 pub(crate) fn step(model: &str, state: &State, operation: &Operation, result: Option<&Value>) -> Option<State> {
     let mut after = state.clone();
     let name = operation.op.f.name();
@@ -149,10 +148,10 @@ pub(crate) fn step(model: &str, state: &State, operation: &Operation, result: Op
     let is = answer(model, &mut after, operation.process.0, &operation.op.f, &operation.op.value)?;
     let Some(said) = result else { return Some(after) };
     let fits = match (model, name) {
-        // Their results don't count.
+        // The results of these operations are ignored.
         (_, "write" | "put" | "enqueue" | "push" | "insert" | "acquire" | "release" | "cas") => true,
         ("counter", "add") | ("kv", "append") | ("deque", "push-front" | "push-back") => true,
-        // These may or may not say more.
+        // These results may be plain acknowledgements.
         ("set", "add" | "remove") if !matches!(said, Value::Bool(_)) => true,
         ("append-log", "append") if said.as_sequence().is_none() => true,
         _ => is == *said,
@@ -163,9 +162,9 @@ pub(crate) fn step(model: &str, state: &State, operation: &Operation, result: Op
 /// One operation that may have to be ordered.
 struct Candidate<'h> {
     operation: &'h Operation,
-    /// `None`: it need not have happened.
+    /// `None` if the operation is indeterminate.
     end: Option<u64>,
-    /// It asserts that the register did not hold its `from`.
+    /// Whether this is a failed CAS that asserts a value other than `from`.
     asserts: bool,
 }
 

@@ -15,8 +15,7 @@ use super::fuzz::{count, judge};
 use super::oracle::{State, step};
 use super::tiny;
 
-/// Histories in which everything that did not end is left out or known to have happened are all
-/// that the two can be asked.
+/// Generates a history of successful operations only, which both peers support.
 fn plain(model: &str, seed: u64) -> Imported {
     let mut history = tiny::history(model, Seed(seed));
     history.conventions.failed = Failed::Drop;

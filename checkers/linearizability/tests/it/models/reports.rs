@@ -1,10 +1,10 @@
-//! What reports say to people: in words, with the lines of the input.
+//! The wording of reports, including their references to input lines.
 
 use duress_checker_api::{Budget, Class, Report, Run, Settings, Verdict};
 use duress_formats::{Options, read};
 use duress_linearizability::named;
 
-/// Judges a history of lines such as `0 invoke enqueue 1`.
+/// Checks a history of lines such as `0 invoke enqueue 1`.
 fn judge(model: &str, lines: &str) -> Report {
     let entry = |line: &str| {
         let mut words = line.trim().splitn(4, ' ');
@@ -19,7 +19,7 @@ fn judge(model: &str, lines: &str) -> Report {
         .judge(&Run::imported(&history), &Settings { certify: true, ..Settings::default() })
 }
 
-/// A report as it is read.
+/// Renders a report as text.
 fn told(model: &str, lines: &str) -> String {
     let report = judge(model, lines);
     format!("{}: {}\n{}\ncore {:?}", report.verdict, report.summary, report.explanation.join("\n"), report.core)

@@ -16,7 +16,7 @@ impl Draws {
     }
 }
 
-/// A value: of a small domain, or each once.
+/// Draws a value that is either from a small domain or unique.
 fn value(draws: &Draws, n: u64, what: u64) -> i64 {
     if draws.below(&[4], 2) == 0 { n as i64 + 1 } else { draws.below(&[what, n], 3) as i64 + 1 }
 }
@@ -60,7 +60,7 @@ fn call(model: &str, draws: &Draws, n: u64, held: bool) -> (Function, Value) {
         ("deque", _) => (["push-front", "push-back"][draw as usize % 2], int(21)),
         ("max-priority-queue", 4..) => ("extract-max", Value::Nil),
         ("priority-queue" | "max-priority-queue", _) if draws.below(&[4], 2) == 0 => {
-            // Each once, in no order.
+            // Unique priorities in random order.
             ("insert", Value::Int((draws.below(&[28, n], 50) * 16 + n) as i64))
         }
         ("priority-queue" | "max-priority-queue" | "bag", _) => ("insert", int(21)),
@@ -78,9 +78,9 @@ fn call(model: &str, draws: &Draws, n: u64, held: bool) -> (Function, Value) {
 fn corrupted(model: &str, function: &Function, result: &Value, draws: &Draws, n: u64) -> Value {
     let draw = draws.below(&[40, n], 4);
     match (model, result) {
-        // What an addition answers is not heeded.
+        // The result of an add is not checked.
         ("counter", _) if !function.reads() => result.clone(),
-        // Nor are tokens, and 0 is none.
+        // Mutex tokens are not checked either, and 0 is not a token.
         ("mutex" | "owned-mutex" | "reentrant-mutex", _) => result.clone(),
         ("bag", Value::Int(_)) if function.name() == "take" && draw > 0 => Value::Nil,
         (_, Value::Int(int)) => Value::Int(int + if draw.is_multiple_of(2) { 1 } else { -1 }),
@@ -118,8 +118,8 @@ struct Call {
     outcome: Outcome,
 }
 
-/// A history of one object. Even seeds are uncorrupted (and still may be invalid, as calls that
-/// can't be done are said to have been).
+/// Generates a history of one object. Even seeds are uncorrupted, but may still be invalid because illegal calls are
+/// recorded as successful.
 pub(crate) fn history(model: &str, seed: Seed) -> Imported {
     let draws = Draws(seed);
     let processes = 2 + draws.below(&[0], 4);
