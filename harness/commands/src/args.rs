@@ -1,4 +1,4 @@
-//! What several commands take: a scenario, from a file or from options, and how it is run.
+//! Arguments shared by several commands: the scenario, run options and report options.
 
 use std::path::PathBuf;
 
@@ -18,45 +18,44 @@ Examples:
 Without SCENARIO the run is made from the options; with it, the options change it. --set takes any
 key of a scenario file, by its dotted path. Everything is kept in duress-runs/<scenario>/<time>/.";
 
-// What is run: a scenario file, or options, or both.
+// The scenario to run: a file, options, or both.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ScenarioArgs {
-    /// A scenario file; without one the scenario is made from the options
+    /// A scenario file; without one, the scenario is built from the options
     pub(crate) scenario: Option<PathBuf>,
-    /// What to put under duress, as in `list targets` [default: the first of them]
+    /// The system under test; see `list targets` [default: the first one listed]
     #[arg(long, value_name = "KIND")]
     pub(crate) target: Option<String>,
-    /// Plant a bug in the target, to test the tester with; as in `list bugs`
+    /// Plant a bug in the target, to test that it is detected; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// Change one key of the scenario, such as target.read_quorum=1; may be repeated
+    /// Override a scenario key, such as target.read_quorum=1; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
-    /// What the clients do: register, lock, queue, bank, … (`list workloads`) [default: the first that the target serves]
+    /// The workload: register, lock, queue, bank, … (`list workloads`) [default: the first that the target supports]
     #[arg(long, value_name = "KIND")]
     pub(crate) workload: Option<String>,
-    /// Faults planned from the seed, by kind: loss, power-loss, clock-jump, … (`duress list faults`),
-    /// or none [default: partition, crash, pause]
+    /// Fault kinds to schedule from the seed: loss, power-loss, clock-jump, … (`duress list faults`), or none [default:
+    /// partition, crash, pause]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) faults: Option<Vec<String>>,
-    /// What the answers are judged by, such as queue,session; `duress check --list-models` names all
-    /// [default: the workload's own]
+    /// The checkers to apply, such as queue,session; see `duress check --list-models` [default: the workload's own]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(crate) checkers: Option<Vec<String>>,
-    /// How many nodes [default: the target's, as in `list targets`]
+    /// Number of nodes [default: the target's; see `list targets`]
     #[arg(long, value_name = "N")]
     pub(crate) nodes: Option<String>,
-    /// How many processes are at work at a time [default: 10]
+    /// Number of concurrent client processes [default: 10]
     #[arg(long, value_name = "N")]
     pub(crate) concurrency: Option<String>,
-    /// Operations per second of all processes together [default: as many as go]
+    /// Total operations per second [default: unlimited]
     #[arg(long, value_name = "N")]
     pub(crate) rate: Option<String>,
-    /// Fixes what is asked for: operations and schedule; a hunt's runs have this seed and those
-    /// that follow it [default: a new one, printed]
+    /// Seed for the operations and the fault schedule; a hunt uses consecutive seeds starting here [default: random,
+    /// printed]
     #[arg(long, value_name = "N", value_parser = seed)]
     pub(crate) seed: Option<u64>,
-    /// Where runs are kept
+    /// Directory for stored runs
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
     /// Print the results as JSON instead of a summary
@@ -91,18 +90,17 @@ fn seed(text: &str) -> Result<u64, String> {
 pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) asked: ScenarioArgs,
-    /// How long the clients work [default: 30s]
+    /// Duration of the workload [default: 30s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) time: Option<String>,
-    /// Where it is run: local (processes in namespaces) or sim (the simulator)
+    /// The backend, such as local (processes in namespaces), or sim for the simulator
     #[arg(long, value_name = "WORLD", default_value = backends::default(), value_parser = backends::worlds())]
     pub(crate) world: String,
-    /// Stop soon after an operation on a register that no order explains, or after transactions that
-    /// violate their isolation level
+    /// Stop soon after a non-linearizable register operation, or after transactions that violate their isolation level
     #[arg(long)]
     pub(crate) stop_on_violation: bool,
-    /// Write every frame between hosts, and what became of it, to capture.pcapng in the run's
-    /// directory, for tshark and Wireshark
+    /// Capture all frames between hosts, with their delivery status, in the run's capture.pcapng for tshark and
+    /// Wireshark
     #[arg(long)]
     pub(crate) pcap: bool,
     /// Write every operation and fault as a trace that ui.perfetto.dev opens
@@ -112,20 +110,20 @@ pub(crate) struct RunArgs {
     pub(crate) reports: ReportArgs,
 }
 
-// What to write of what came of it.
+// The report files to write.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Reports")]
 pub(crate) struct ReportArgs {
-    /// Leave out report.html, the page with everything that is known
+    /// Do not write the HTML report, report.html
     #[arg(long)]
     pub(crate) no_report: bool,
-    /// Write JUnit's XML, with a test case for each promise
+    /// Write JUnit XML, with a test case for each guarantee
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
-    /// Write SARIF, by which code hosts show findings at the scenario's line
+    /// Write SARIF, which code hosts use to annotate the scenario with findings
     #[arg(long, value_name = "FILE")]
     pub(crate) sarif: Option<PathBuf>,
-    /// Write a summary in Markdown, such as for a comment
+    /// Write a Markdown summary, for example for a pull request comment
     #[arg(long, value_name = "FILE")]
     pub(crate) markdown: Option<PathBuf>,
 }

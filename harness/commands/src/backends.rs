@@ -1,4 +1,4 @@
-//! The worlds that a user may name: each back end, and the simulator.
+//! The values of `--world`: the backends and the simulator.
 
 use clap::builder::PossibleValuesParser;
 use duress_engine::SIM;
@@ -9,22 +9,22 @@ fn names() -> impl Iterator<Item = &'static str> {
     engine().backends().iter().map(|backend| backend.name())
 }
 
-/// The default world's name.
+/// The default backend's name.
 pub(crate) fn default() -> &'static str {
     engine().default_backend()
 }
 
-/// The names of worlds of real processes.
+/// Accepts the name of a backend.
 pub(crate) fn real() -> PossibleValuesParser {
     PossibleValuesParser::new(names())
 }
 
-/// Every world's name: the back ends' and the simulator's.
+/// Accepts the name of a backend or the simulator.
 pub(crate) fn worlds() -> PossibleValuesParser {
     PossibleValuesParser::new(names().chain([SIM]))
 }
 
-/// The same, or both: the simulator and the default.
+/// Like [`worlds`], and also accepts `both` for the simulator and the default backend.
 pub(crate) fn worlds_or_both() -> PossibleValuesParser {
     PossibleValuesParser::new(["both"].into_iter().chain(names()).chain([SIM]))
 }

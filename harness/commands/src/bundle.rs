@@ -1,4 +1,4 @@
-//! `duress bundle`: everything that a maintainer needs of a run or a finding, in one file.
+//! `duress bundle`: packs a run or a finding into one file for a bug report.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,16 +25,16 @@ What is in it, and what was masked, is listed. --dry-run lists only.";
 pub(crate) struct BundleArgs {
     /// A run's or a hunt's directory, or a *.repro.yaml file
     from: PathBuf,
-    /// The file to be written [default: duress-NAME.zip]
+    /// The output file [default: duress-NAME.zip]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Say what would be in it, and write nothing
+    /// List the contents without writing the bundle
     #[arg(long)]
     dry_run: bool,
     /// Leave out the scripts, configuration and other files that the scenario refers to
     #[arg(long)]
     no_files: bool,
-    /// Print what is in it as JSON
+    /// Print the list of contents as JSON
     #[arg(long)]
     json: bool,
 }

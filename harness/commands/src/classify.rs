@@ -1,4 +1,4 @@
-//! `duress classify`: where a configuration stands in CAP and PACELC, by measurement.
+//! `duress classify`: measures a configuration's CAP and PACELC class.
 
 use std::process::ExitCode;
 
@@ -59,7 +59,7 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
     let kept = match (available, slow_link_violations > 0) {
         (true, _) => "availability",
         (false, false) => "consistency",
-        // What it gives up it has given up before.
+        // The target is inconsistent even without a partition.
         (false, true) => "consistency, as much as there is without one",
     };
     println!("If there is a partition: {kept}");

@@ -23,10 +23,10 @@ Exit codes: 0 nothing is left; 254 something could not be undone.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CleanupArgs {
-    /// Say what would be undone, and do nothing
+    /// List the leftovers without removing them
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Print what was found, and what became of it, as JSON
+    /// Print the leftovers and their outcomes as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -36,7 +36,7 @@ struct Tally {
     undone: usize,
     over: usize,
     failed: usize,
-    /// For programs: what was found and what became of it. `None` if a person is told at once.
+    /// The rows for JSON output. `None` if each outcome is printed immediately as text.
     found: Option<Vec<json::LeftoverRow>>,
 }
 

@@ -1,4 +1,4 @@
-//! The command line: every command by its name.
+//! The top-level command line and its subcommands.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use crate::{
     explain, generate, hunt, init, internal, list, maelstrom, model, replay, schedule, serve, suite, validate,
 };
 
-/// Puts a cluster under duress and says, with proof, whether it kept its promises.
+/// Tests a cluster under injected faults and checks whether its guarantees hold.
 #[derive(Debug, Parser)]
 #[command(name = "duress", version, max_term_width = 100, after_help = EXAMPLES)]
 pub(crate) struct Cli {
@@ -32,19 +32,19 @@ pub(crate) enum Colour {
     Never,
 }
 
-/// The command line of this program, whatever it is called.
+/// The clap command, under this program's actual name.
 fn command() -> clap::Command {
     let command = Cli::command()
         .name(program::name())
         .bin_name(program::name())
         .version(program::version().leak() as &'static str);
-    // What is wrong with a negative number is better said by whoever takes it than by who looks for an option `-1`.
+    // A value parser gives a better error for a negative number than "unknown option `-1`".
     flowing(command).mut_subcommands(|command| flowing(command).allow_negative_numbers(true))
 }
 
-/// Has the paragraphs after a command's options fill the lines of any terminal: in the source they have lines of their own.
+/// Joins the source lines of the paragraphs after a command's options, so that they wrap to the terminal's width.
 fn flowing(command: clap::Command) -> clap::Command {
-    // With its styles, of which it has none: to look for them takes most of the time that the program needs to start.
+    // `ansi()` skips stripping styles. The text has none, and scanning for them dominates startup time.
     let Some(text) = command.get_after_help().map(|text| text.ansi().to_string()) else { return command };
     let is_prose = |line: &str| line.starts_with(|first: char| !first.is_whitespace()) && !line.ends_with(':');
     let mut flowing = String::new();
@@ -57,7 +57,7 @@ fn flowing(command: clap::Command) -> clap::Command {
     command.after_help(flowing.trim_start().to_owned())
 }
 
-/// Prints what a shell needs to complete it.
+/// Prints the completion script for a shell.
 pub(crate) fn completions(shell: clap_complete::Shell) -> Result<ExitCode, Failure> {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), program::name(), &mut text);
@@ -94,142 +94,142 @@ Examples:
 Exit codes: 0 valid, 1 invalid, 2 unknown (nothing that was cut short is valid), 254 the harness or the
 infrastructure failed, 255 usage or configuration error.";
 
-// Only the options of the command that is called are built: those of all took longer than the rest of a start. So what
-// derives `Args` has no documenting comment, which would take the place of the one here.
+// `defer` builds only the invoked subcommand's arguments, because building all of them dominates startup time. Types
+// that derive `Args` must therefore have no doc comment, which would replace the description here.
 #[derive(Debug, Subcommand)]
 #[command(defer = true)]
 pub(crate) enum Command {
-    /// Deploy a cluster, hurt it, and judge what it did
+    /// Deploy a cluster, inject faults, and check the history
     #[command(after_help = RUN_EXAMPLES)]
     Run(Box<RunArgs>),
-    /// Run many seeds of a scenario in the simulator, looking for one that breaks a promise
+    /// Search many seeds of a scenario for a violation, in the simulator
     #[command(after_help = hunt::EXAMPLES)]
     Hunt(Box<hunt::HuntArgs>),
-    /// Is a configuration safe? Yes, or the shortest story of how it breaks
+    /// Test whether a configuration is safe, and show a minimal counterexample if not
     #[command(after_help = validate::EXAMPLES)]
     Validate(Box<validate::ValidateArgs>),
-    /// Compare two configurations under the same seeds: promises, latency, messages, outages, losses
+    /// Compare two configurations under the same seeds: guarantees, latency, messages, outages, losses
     #[command(after_help = compare::EXAMPLES)]
     Compare(Box<compare::CompareArgs>),
     /// Measure what a configuration gives up: consistency, availability or latency (CAP, PACELC)
     #[command(after_help = classify::EXAMPLES)]
     Classify(Box<classify::ClassifyArgs>),
-    /// Carry out many scenarios, each with what must come of it
+    /// Run many scenarios and compare each result with its expectation
     #[command(after_help = suite::EXAMPLES)]
     Suite(suite::SuiteArgs),
-    /// Show what faults a scenario brings, and when, without running anything
+    /// Show a scenario's fault schedule without running it
     #[command(after_help = schedule::EXAMPLES)]
     Schedule(Box<schedule::ScheduleArgs>),
-    /// Repeat what a hunt found
+    /// Replay a hunt's finding
     Replay(replay::ReplayArgs),
-    /// Draw the messages of a simulated run, as students know it: SVG, time downwards
+    /// Draw a run's message sequence diagram as SVG
     #[command(after_help = diagram::EXAMPLES)]
     Diagram(diagram::DiagramArgs),
-    /// Put everything that a maintainer needs of a run or a finding into one file
+    /// Pack a run or a finding into one file for a bug report
     #[command(after_help = bundle::EXAMPLES)]
     Bundle(bundle::BundleArgs),
-    /// Show the kept runs in a browser
+    /// Browse stored runs in a web UI
     #[command(after_help = serve::EXAMPLES)]
     Serve(serve::ServeArgs),
     /// Explore every state of a tiny cluster with a model checker
     #[command(after_help = model::EXAMPLES)]
     Model(Box<model::ModelArgs>),
-    /// Play scripts in the simulator and on a real cluster, and compare what comes of them
+    /// Run scripts in the simulator and on a real cluster, and compare the results
     #[command(after_help = conform::EXAMPLES)]
     Conform(conform::ConformArgs),
-    /// Judge a stored run again, or anybody's history
+    /// Check a stored run again, or a history from another tool
     #[command(after_help = check::EXAMPLES)]
     Check(Box<check::CheckArgs>),
-    /// Leave of an invalid history only what shows that it is
+    /// Minimize a failing history
     #[command(after_help = check::reduce::EXAMPLES)]
     Reduce(Box<check::reduce::ReduceArgs>),
-    /// Turn a history from one format into another
+    /// Convert a history to another format
     #[command(after_help = convert::EXAMPLES)]
     Convert(Box<convert::ConvertArgs>),
-    /// Make a labelled history from a seed, to try checkers with
+    /// Generate a labelled history from a seed, for testing checkers
     #[command(after_help = generate::EXAMPLES)]
     Generate(generate::GenerateArgs),
-    /// Skew the clocks of a running process, or tell what they are
+    /// Skew or show the clocks of a running process
     #[command(after_help = clock::EXAMPLES)]
     Clock(clock::ClockArgs),
-    /// Write a scenario of your own program, or of a known system, that runs at once
+    /// Create a ready-to-run scenario for your own program or a known system
     #[command(after_help = init::EXAMPLES)]
     Init(init::InitArgs),
-    /// Start a cluster that stays up, to be asked and harmed by hand
+    /// Start a long-running cluster for manual operations and faults
     #[command(after_help = cluster::up::EXAMPLES)]
     Up(Box<cluster::up::UpArgs>),
-    /// End it, and say whether it kept its promises
+    /// Stop a cluster and check its history
     Down(cluster::down::DownArgs),
-    /// Show the clusters that are kept
+    /// List long-running clusters
     Ps(cluster::args::Form),
-    /// Choose which of several clusters is meant
+    /// Select the default cluster
     #[command(subcommand)]
     Context(cluster::context::Context),
-    /// Show a kept cluster's nodes, links, clocks and faults
+    /// Show a cluster's nodes, links, clocks and faults
     Status(cluster::status::StatusArgs),
-    /// The same on the whole screen, all the time, with keys to harm and heal
+    /// Show a live full-screen view of a cluster, with keys to inject and heal faults
     Top(cluster::args::Which),
-    /// Show what happened to a kept cluster
+    /// Show a cluster's faults, role changes and phases
     Events(cluster::events::EventsArgs),
-    /// Show what its nodes log
+    /// Show the logs of a cluster's nodes
     Logs(cluster::logs::LogsArgs),
-    /// Make a scenario of what was done to it by hand
+    /// Convert a cluster's manual faults into a scenario
     Record(cluster::record::RecordArgs),
-    /// Read and write its registers
+    /// Read and write a cluster's registers
     #[command(subcommand)]
     Kv(cluster::kv::Kv),
-    /// Acquire, hold and release its locks
+    /// Acquire, hold and release a cluster's locks
     #[command(subcommand)]
     Lock(cluster::lock::Lock),
-    /// Have the scenario's clients work, or stop
+    /// Start or stop a cluster's workload
     #[command(subcommand)]
     Load(cluster::load::Load),
-    /// Run a program on one of its hosts
+    /// Run a program on one of a cluster's hosts
     Exec(cluster::exec::ExecArgs),
-    /// Do harm to it, and show that it was done
+    /// Inject and verify a fault, or list active faults
     #[command(subcommand, after_help = cluster::fault::EXAMPLES)]
     Fault(cluster::fault::Faults),
-    /// Undo harm, and show that it was undone
+    /// Heal faults and verify that they have ended
     Heal(cluster::heal::HealArgs),
-    /// Kill nodes; they start again with `restart`, or after a while
+    /// Kill nodes until `restart` or a timeout
     Kill(cluster::fault::Hit),
-    /// Start a node that was killed or lost its power
+    /// Restart a node that was killed or lost power
     Restart(cluster::heal::Help),
-    /// Have a node leave: who has a quorum goes on without it
+    /// Stop a node until `join`; a remaining quorum keeps serving
     Leave(cluster::fault::Leave),
-    /// Have it join again, with what it has on disk
+    /// Restart a stopped node with its existing data
     Join(cluster::heal::Help),
-    /// Stop nodes in the middle of what they do
+    /// Pause the processes of nodes
     Pause(cluster::fault::Hit),
-    /// Let a node go on
+    /// Resume a paused node
     Resume(cluster::heal::Help),
-    /// Take nodes' power: what was not synced is lost
+    /// Cut power to nodes, losing unsynced writes
     Power(cluster::fault::Hit),
-    /// Run a node that was written for Maelstrom, by that tool's options
+    /// Run a node written for Maelstrom, with Maelstrom's options
     Maelstrom(maelstrom::MaelstromArgs),
     /// Show targets, workloads, faults, checkers and planted bugs
     List(list::ListArgs),
-    /// Show the documentation: a page, or the part with some heading
+    /// Show a page or section of the documentation
     #[command(after_help = explain::EXAMPLES)]
     Explain(explain::ExplainArgs),
-    /// Say what this machine can do, and what to do where it can't
+    /// Check this machine's capabilities and suggest fixes
     #[command(alias = "preflight", after_help = doctor::EXAMPLES)]
     Doctor(doctor::DoctorArgs),
-    /// Undo what controllers that are gone have left on this machine
+    /// Clean up after crashed runs
     #[command(after_help = cleanup::EXAMPLES)]
     Cleanup(cleanup::CleanupArgs),
     /// Print completions for a shell
     #[command(after_help = "Example:\n  duress completions bash > ~/.local/share/bash-completion/completions/duress")]
     Completions {
-        /// Which
+        /// The shell
         shell: clap_complete::Shell,
     },
     /// Write manual pages
     Man {
-        /// Where to, such as ~/.local/share/man/man1
+        /// Output directory, such as ~/.local/share/man/man1
         directory: PathBuf,
     },
-    /// Keeps a cluster in the background
+    /// The daemon of a long-running cluster
     #[command(hide = true)]
     Keep(cluster::up::KeepArgs),
     /// One node of a cluster
@@ -238,25 +238,25 @@ pub(crate) enum Command {
     /// The clients of one client host
     #[command(hide = true)]
     Client(internal::InternalArgs),
-    /// Attends to a node that is somebody else's program
+    /// The node monitor of an external program
     #[command(hide = true)]
     Attend(internal::InternalArgs),
-    /// A node that is what its host's image runs
+    /// A node that runs its host image's own command
     #[command(hide = true)]
     Contained(internal::InternalArgs),
-    /// The clients of one client host, of a target of such programs
+    /// The clients of one client host, for a target of external programs
     #[command(hide = true)]
     Clients(internal::InternalArgs),
-    /// Tells the time whenever asked; `duress doctor` skews its clock
+    /// Prints the time on request, for the clock check of `duress doctor`
     #[command(hide = true)]
     TellTime,
-    /// Makes one host for a controller elsewhere, which speaks to it by standard input and output
+    /// Provides one host to a remote controller, over standard input and output
     #[command(hide = true)]
     Agent(internal::AgentArgs),
     /// The first process of a virtual machine
     #[command(hide = true)]
     Machine,
-    /// The harness inside its sandbox
+    /// The controller inside its sandbox
     #[command(hide = true)]
     Inside(controller::InsideArgs),
 }

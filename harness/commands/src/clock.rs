@@ -33,34 +33,34 @@ const DEADLINE_WARNING: &str = "warning: the deadlines of a running process can'
 
 #[derive(Debug, Args)]
 pub(crate) struct ClockArgs {
-    /// The process
+    /// The process ID
     pub(crate) pid: i32,
-    /// Which clocks
+    /// The clocks to change
     #[arg(long = "clock", value_enum, value_delimiter = ',', default_value = "realtime")]
     pub(crate) clocks: Vec<Which>,
-    /// Set them ahead, or back with a minus: --jump=-500ms
+    /// Step the clocks forward, or backward if negative: --jump=-500ms
     #[arg(long, value_name = "DURATION", value_parser = signed, group = "change", allow_hyphen_values = true)]
     pub(crate) jump: Option<i64>,
-    /// Let them run fast or slow: 500ppm, -200ppm, 2x
+    /// Change the clock rate: 500ppm, -200ppm, 2x
     #[arg(long, value_name = "RATE", value_parser = rate, group = "change", allow_hyphen_values = true)]
     pub(crate) rate: Option<f64>,
-    /// Let them flip ahead by so much and back, every so long: 200ms/10ms
+    /// Step the clocks forward and back at a fixed interval: 200ms/10ms
     #[arg(long, value_name = "BY/EVERY", value_parser = strobe, group = "change", allow_hyphen_values = true)]
     pub(crate) strobe: Option<(i64, Duration)>,
-    /// Let them stand still
+    /// Stop the clocks
     #[arg(long, group = "change")]
     pub(crate) freeze: bool,
-    /// Let them tell the true time again
+    /// Restore the true time
     #[arg(long, group = "change")]
     pub(crate) reset: bool,
-    /// Also all processes that descend from it
+    /// Include all descendants of the process
     #[arg(long)]
     pub(crate) tree: bool,
-    /// Reset them after so long, or when this program ends, even if it is killed; meanwhile new
-    /// descendants (with --tree) are skewed as well
+    /// Reset the clocks after this time, or when this command exits or is killed; until then, --tree also skews new
+    /// descendants
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::read)]
     pub(crate) lasts: Option<Duration>,
-    /// This is the process that holds the clocks for another, as long as that one lives
+    /// Hold the skew on behalf of the parent process, while the parent is alive
     #[arg(long, hide = true, requires = "lasts")]
     pub(crate) kept: bool,
     /// Supervise the clock of a host for the run that started this process
@@ -77,7 +77,7 @@ pub(crate) enum Which {
     Realtime,
     /// Never runs backwards
     Monotonic,
-    /// As monotonic, and runs on while the machine sleeps
+    /// Like monotonic, but includes time spent suspended
     Boottime,
 }
 
@@ -192,7 +192,7 @@ fn show(args: &ClockArgs, pid: i32, state: &State) {
     }
 }
 
-/// Says something to whoever still listens: that nobody does must not keep a clock from its reset.
+/// Prints a line and ignores errors, because a closed stream must not prevent the reset.
 fn say(line: &str) {
     let _ = writeln!(std::io::stdout(), "{}", crate::console::escaped(line));
 }

@@ -1,4 +1,4 @@
-//! `duress compare`: two configurations under the same seeds: what each promises, costs and loses.
+//! `duress compare`: compares the guarantees, costs and violations of two configurations under the same seeds.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -31,12 +31,12 @@ differ. Exit codes: 0 compared; 254 the harness failed; 255 usage or configurati
 pub(crate) struct CompareArgs {
     #[command(flatten)]
     asked: ScenarioArgs,
-    /// The other scenario file
+    /// The scenario file of configuration B
     other: Option<PathBuf>,
-    /// Change one key for the other one, such as target.replication=async; may be repeated
+    /// Override a key for configuration B, such as target.replication=async; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     with: Vec<String>,
-    /// How many runs each has
+    /// Number of runs per configuration
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u16).range(2..))]
     runs: u16,
 }

@@ -1,5 +1,5 @@
-//! `duress conform`: plays scripts in the simulated and in the real world, and compares what
-//! comes of each operation with what the script expects, and the worlds with each other.
+//! `duress conform`: runs scripts in the simulator and on real processes, and compares each operation's result with the
+//! script's expectation and between the two runs.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -31,13 +31,13 @@ pub(crate) struct ConformArgs {
     /// Script files
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// Where they are played: sim, local or both
+    /// Run the scripts on sim, local or both
     #[arg(long, value_name = "WORLD", default_value = "both", value_parser = backends::worlds_or_both())]
     world: String,
-    /// Where runs are kept
+    /// Directory for stored runs
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     out: PathBuf,
-    /// Print what came of each script as JSON
+    /// Print each script's result as JSON
     #[arg(long)]
     json: bool,
 }

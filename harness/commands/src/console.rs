@@ -1,8 +1,8 @@
-//! What is said: on standard output, folded to the terminal's width, and on standard error.
+//! Standard output, wrapped to the terminal's width, and standard error.
 //!
-//! Whoever reads may be gone, or the disk full. Then the work goes on to its end all the same, and
-//! [`finish`] says what could not be said. `println!` and its kin mean this module's in the whole crate:
-//! the standard library's panic.
+//! If the reader disconnects or the disk is full, the command still runs to completion, and [`finish`] reports the
+//! write error. This module shadows `println!` and related macros in the whole crate, because the standard ones panic
+//! on such errors.
 
 use std::fmt::{Arguments, Display};
 use std::io;
@@ -24,24 +24,24 @@ use serde_json::Value;
 use crate::json;
 
 macro_rules! print {
-    ($($words:tt)*) => { $crate::console::say(format_args!($($words)*)) };
+    ($($args:tt)*) => { $crate::console::print_stdout(format_args!($($args)*)) };
 }
 
 macro_rules! println {
-    () => { $crate::console::say(format_args!("\n")) };
-    ($($words:tt)*) => { $crate::console::say(format_args!("{}\n", format_args!($($words)*))) };
+    () => { $crate::console::print_stdout(format_args!("\n")) };
+    ($($args:tt)*) => { $crate::console::print_stdout(format_args!("{}\n", format_args!($($args)*))) };
 }
 
 macro_rules! eprintln {
-    ($($words:tt)*) => { $crate::console::tell(format_args!($($words)*)) };
+    ($($args:tt)*) => { $crate::console::print_stderr(format_args!($($args)*)) };
 }
 
-/// What has become of standard output.
+/// The state of standard output.
 #[derive(Default)]
 struct Output {
     /// The first error.
     lost: Option<io::Error>,
-    /// Where everything is kept that this program found out.
+    /// The directory that stores this command's results.
     kept: Option<PathBuf>,
 }
 
@@ -52,19 +52,19 @@ fn output() -> MutexGuard<'static, Output> {
 
 static OPTIONS: OnceLock<Options> = OnceLock::new();
 
-/// How standard output wants its text.
+/// The formatting options for standard output.
 pub(crate) fn options() -> Options {
     *OPTIONS.get_or_init(Options::of_stdout)
 }
 
-/// Colours are used, or not, whatever standard output is. This comes before anything is said.
+/// Forces colours on or off. Must be called before any output.
 pub(crate) fn colour(colour: bool) {
     let _ = OPTIONS.set(Options { colour, ..Options::of_stdout() });
 }
 
 /// Prints to standard output, wrapped to the terminal's width. Control characters and CI log commands are escaped.
-pub(crate) fn say(words: Arguments<'_>) {
-    let wrapped = terminal::fold(&printable(&words.to_string(), options().colour), options());
+pub(crate) fn print_stdout(args: Arguments<'_>) {
+    let wrapped = terminal::fold(&printable(&args.to_string(), options().colour), options());
     write(without_log_commands(&wrapped).as_bytes());
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn escaped(text: &str) -> String {
     without_log_commands(&printable(text, false))
 }
 
-/// Writes to standard output as it is.
+/// Writes raw bytes to standard output.
 pub(crate) fn write(bytes: &[u8]) {
     let mut output = output();
     if output.lost.is_none() {
@@ -82,10 +82,10 @@ pub(crate) fn write(bytes: &[u8]) {
 }
 
 /// Prints a line to standard error. Control characters and CI log commands are escaped.
-pub(crate) fn tell(words: Arguments<'_>) {
+pub(crate) fn print_stderr(args: Arguments<'_>) {
     // `options()` would fix the options before `--color` is applied.
     let colour = OPTIONS.get().is_some_and(|options| options.colour);
-    let line = without_log_commands(&printable(&words.to_string(), colour));
+    let line = without_log_commands(&printable(&args.to_string(), colour));
     let _ = writeln!(io::stderr(), "{line}");
 }
 
@@ -95,14 +95,14 @@ pub(crate) fn annotate(command: &str, json: bool) {
     if json { drop(io::stderr().write_all(line.as_bytes())) } else { write(line.as_bytes()) }
 }
 
-/// Everything is kept in this directory, whatever becomes of standard output.
+/// Records where the results are stored, for the error message if standard output fails.
 pub(crate) fn kept_in(directory: &Path) {
     output().kept = Some(directory.to_owned());
 }
 
-/// The end of the program, with its exit code; another one if something could not be written.
+/// Flushes standard output and returns `code`, or a failure code if a write failed.
 ///
-/// Somebody who stops to read, or whose terminal is gone, has heard enough: that changes nothing.
+/// A closed pipe or terminal does not count as a failure.
 pub(crate) fn finish(code: ExitCode) -> ExitCode {
     let mut output = output();
     if output.lost.is_none() {
@@ -118,8 +118,8 @@ pub(crate) fn finish(code: ExitCode) -> ExitCode {
     failure.code()
 }
 
-/// Whether the command line asks for JSON. It is looked at before it is understood, because what is wrong
-/// with it is told in the same way.
+/// Whether the command line requests JSON. This scans the raw arguments, because parse errors must be reported as JSON
+/// too.
 pub(crate) fn wants_json() -> bool {
     let words: Vec<_> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
     let form = |pair: &[std::ffi::OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
@@ -161,7 +161,7 @@ fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> V
     merged
 }
 
-/// Two things can't be on standard output.
+/// Fails if both `--json` and an output file would use standard output.
 pub(crate) fn apart(json: bool, written: &Path) -> Result<(), Failure> {
     match json && written == Path::new("-") {
         true => Err(Failure::Usage("--json takes standard output; name a file for what is written".into())),
@@ -169,17 +169,17 @@ pub(crate) fn apart(json: bool, written: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Why a command could not do its work, as the program's last words.
+/// Prints the failure that ended a command.
 pub(crate) fn failure(failure: &Failure) {
     error(failure.kind(), failure.number(), failure);
 }
 
-/// An error in words, as the program's last.
+/// Prints a fatal error, as JSON if requested.
 pub(crate) fn error(kind: &str, code: u8, message: &dyn Display) {
     if wants_json() {
         let error = json::ErrorDetail { kind: kind.into(), code, message: message.to_string() };
-        tell(format_args!("{}", json::to_value(&json::ErrorOutput { error })));
+        print_stderr(format_args!("{}", json::to_value(&json::ErrorOutput { error })));
     } else {
-        tell(format_args!("{}: {message}", program::name()));
+        print_stderr(format_args!("{}: {message}", program::name()));
     }
 }

@@ -1,4 +1,4 @@
-//! The harness inside its sandbox: carries out the run of a run directory.
+//! The controller inside its sandbox, which executes the scenario of a run directory.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -18,25 +18,24 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::frontend::engine;
 
-// For the harness inside its sandbox.
 #[derive(Debug, Args)]
 pub(crate) struct InsideArgs {
     /// The run directory, with its scenario.yaml
     #[arg(long)]
     pub(crate) run: PathBuf,
-    /// The back end that has started this
+    /// The backend that started this process
     #[arg(long)]
     pub(crate) world: String,
-    /// Show nothing while it goes on
+    /// Hide progress
     #[arg(long)]
     pub(crate) quiet: bool,
-    /// End the main phase when a violation shows
+    /// End the main phase at the first violation
     #[arg(long)]
     pub(crate) stop_on_violation: bool,
     /// Capture every frame
     #[arg(long)]
     pub(crate) pcap: bool,
-    /// Listen on this socket to whoever keeps the cluster
+    /// Serve the control protocol of a long-running cluster on this socket
     #[arg(long)]
     pub(crate) hand: Option<PathBuf>,
 }
@@ -52,7 +51,7 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
     let how = How { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..How::QUIET };
     let mut controller = Controller::new(engine(), &directory, how)?;
     let progress = Progress::default();
-    // Whoever keeps a cluster has not said for how long.
+    // A long-running cluster has no planned duration.
     let time = args.hand.is_none().then_some(controller.scenario().time);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -67,14 +66,14 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
             .transpose()?;
         let listening = Signals::listen();
         tokio::spawn(async move {
-            // A signal may have come before anybody listened.
+            // A signal may have arrived before the handler was installed.
             if backend.interrupted() {
                 stop.send_replace(true);
             }
             let Ok(mut signals) = listening else { return };
             loop {
                 signals.next().await;
-                // Whoever keeps a cluster ends it so; who says so twice means it.
+                // The first signal shuts a long-running cluster down normally, and a second interrupts it.
                 if end.take().is_none_or(|end| end.try_send(Wish::End).is_err()) {
                     stop.send_replace(true);
                 }
@@ -85,7 +84,7 @@ pub(crate) fn inside(args: &InsideArgs) -> Result<ExitCode, Failure> {
         let ended = controller.run(backend, progress, stopped).await;
         if let Some(shown) = shown {
             shown.abort();
-            // Leave the line it was writing on.
+            // Wait until the task has cleared its progress line.
             let _ = shown.await;
         }
         ended
@@ -104,7 +103,7 @@ fn log_to(directory: &RunDir) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Shows a run on a terminal: one line that lives, and a line for every fault that comes or goes.
+/// Shows a live progress line, and prints a line whenever a fault starts or is healed.
 async fn show(progress: Progress, time: Option<Duration>) {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
@@ -152,7 +151,7 @@ async fn show(progress: Progress, time: Option<Duration>) {
     }
 }
 
-/// Takes the living line away when the showing ends, however it ends.
+/// Clears the progress line when its task ends or is aborted.
 struct ClearOnDrop(ProgressBar);
 
 impl Drop for ClearOnDrop {

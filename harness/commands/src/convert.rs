@@ -1,4 +1,4 @@
-//! `duress convert`: a history from one format into another, with an account of what that loses.
+//! `duress convert`: converts a history to another format, and reports any information that is lost.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -29,19 +29,19 @@ pub(crate) struct ConvertArgs {
     /// A history, a run directory, a Jepsen store directory, or - for standard input
     #[arg(value_name = "IN")]
     from: PathBuf,
-    /// The file to be written, or - for standard output
+    /// The output file, or - for standard output
     #[arg(value_name = "OUT")]
     out: PathBuf,
-    /// The format to be written: jsonl, json, edn, jepsen-log, history-text or porcupine; of transactions
-    /// on registers also plume, sessions (AWDIT's) or dbcop [default: by OUT's ending]
+    /// Output format: jsonl, json, edn, jepsen-log, history-text or porcupine; for register transactions also plume,
+    /// sessions (AWDIT's) or dbcop [default: from OUT's extension]
     #[arg(long, value_name = "FORMAT", value_parser = input::format)]
     to: Option<Named<Option<Format>>>,
     #[command(flatten)]
     reading: Reading,
-    /// Write even if a verdict on the result may differ
+    /// Convert even if the verdict may change
     #[arg(long)]
     lossy: bool,
-    /// Say what was written as JSON, instead of what was lost in words
+    /// Print a JSON summary instead of listing the losses as text
     #[arg(long)]
     json: bool,
 }
@@ -101,7 +101,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
     Ok(Box::new(BufWriter::with_capacity(1 << 20, file)))
 }
 
-/// Standard output, as everything else is said there: whoever reads may have had enough.
+/// Writes to standard output through `console`, which tolerates a closed pipe.
 struct Said;
 
 impl Write for Said {
@@ -115,7 +115,7 @@ impl Write for Said {
     }
 }
 
-/// The format that a name's ending means.
+/// The format that a file's extension implies.
 pub(crate) fn by_name(path: &Path) -> Result<Format, Failure> {
     let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
     match ending {

@@ -1,4 +1,4 @@
-//! `duress diagram`: the messages of a run, as a drawing.
+//! `duress diagram`: draws a run's message sequence diagram.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -24,16 +24,16 @@ stored one. For real processes, the frames that `duress run --pcap` captured are
 pub(crate) struct DiagramArgs {
     /// A *.repro.yaml file, or the directory of a run or a hunt
     run: PathBuf,
-    /// Where to write it [default: standard output]
+    /// The output file [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// From when on [default: from shortly before it went wrong, or the first operation]
+    /// Start time [default: shortly before the violation, or the first operation]
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// Until when [default: when it had gone wrong, or that one was over]
+    /// End time [default: the end of the violation, or of the first operation]
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
-    /// Say what was drawn as JSON
+    /// Print a summary as JSON
     #[arg(long)]
     json: bool,
 }

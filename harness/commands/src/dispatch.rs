@@ -23,8 +23,7 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)]) 
     }
     let cli = match parsed {
         Ok(cli) => cli,
-        // Help and version are no errors; everything else is a usage error, and not clap's 2, which means
-        // "unknown" here.
+        // Help and version are not errors. Usage errors must not use clap's exit code 2, which here means "unknown".
         Err(error) if error.use_stderr() && console::wants_json() => {
             let text = error.render().to_string();
             console::error("usage", exit::USAGE, &text.trim_start_matches("error: ").trim_end());

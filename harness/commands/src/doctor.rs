@@ -1,5 +1,4 @@
-//! `duress doctor`: says what this machine can do, by trying it, and what to do where it can't; and the same
-//! of a scenario, part by part, or of a client program alone.
+//! `duress doctor`: tests this machine, a scenario or a client program, and suggests fixes.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -32,24 +31,24 @@ Exit codes: 0 everything that `duress run` needs is there; 254 something is lack
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// A scenario whose parts are to be proven, each alone; the machine unless it is given
+    /// A scenario to verify part by part; without one, this machine is checked
     pub(crate) scenario: Option<PathBuf>,
-    /// A client program that speaks JSON lines, to be tried alone: its command, with {address} for whom it asks
+    /// Test a JSON-lines client program by itself; {address} in the command stands for the server
     #[arg(long, value_name = "COMMAND", num_args = 1.., allow_hyphen_values = true, conflicts_with = "scenario")]
     pub(crate) client: Vec<String>,
-    /// Where a server is that the client can ask
+    /// The address of a running server for the client to use
     #[arg(long, value_name = "ADDRESS", requires = "client")]
     pub(crate) at: Option<String>,
-    /// In which world: nodes are started there, and faults of each sort tried on them
+    /// The backend on which to start nodes and test each family of faults
     #[arg(long, value_name = "WORLD", value_parser = backends::real(), conflicts_with = "client")]
     pub(crate) world: Option<String>,
-    /// Change one key of what is tried, such as target.nodes=3; may be repeated
+    /// Override a scenario key, such as target.nodes=3; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "client")]
     pub(crate) set: Vec<String>,
-    /// Print what was found as JSON
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Where runs are to be kept: that disk's syncs are measured
+    /// Directory for stored runs; its disk's fsync latency is measured
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
 }
@@ -86,7 +85,7 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-/// For a person.
+/// Formats the checks for a terminal.
 fn table(checks: &[Check]) -> String {
     let mut builder = Builder::default();
     builder.push_record(["", "what", "needed for", "found, and what to do about it"]);
@@ -98,7 +97,7 @@ fn table(checks: &[Check]) -> String {
     terminal::drawn(builder, console::options())
 }
 
-/// For a log: a line for each thing, and one for what to do about it.
+/// Formats the checks for a log: one line per check, and one per fix.
 fn plain(checks: &[Check]) -> String {
     let mut text = String::new();
     for Check { name, state, needed_for, found, fix } in checks {

@@ -1,4 +1,4 @@
-//! `duress explain`: the documentation, in the program.
+//! `duress explain`: shows the built-in documentation.
 
 mod search;
 
@@ -23,7 +23,7 @@ Examples:
 pub(crate) struct ExplainArgs {
     /// A page, or words of a heading
     topic: Vec<String>,
-    /// Print it as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

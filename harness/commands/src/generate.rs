@@ -32,59 +32,59 @@ model, so `duress check` needs no --model.";
 
 #[derive(Debug, Args)]
 pub(crate) struct GenerateArgs {
-    /// Whose operations they are
+    /// The model to generate operations for
     #[arg(long, value_name = "MODEL", default_value = "cas-register")]
     model: String,
-    /// How many operations
+    /// Number of operations
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000_000))]
     ops: u32,
-    /// How many clients
+    /// Number of clients
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     clients: u32,
-    /// How many keys [default: 1; of transactions 10, which are replaced as they are written]
+    /// Number of keys [default: 1; for transactions 10, which are replaced as they are written]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     keys: Option<u32>,
-    /// How many different values there are, or unique
+    /// Number of distinct values, or unique
     #[arg(long, value_name = "N", default_value = "unique", value_parser = values)]
     values: Values,
-    /// The share of operations of which nobody learns whether they happened, such as 1%
+    /// The share of operations with an indeterminate outcome, such as 1%
     #[arg(long, value_name = "SHARE", default_value = "0%", value_parser = share)]
     indeterminate: f64,
     /// The share of operations that fail
     #[arg(long, value_name = "SHARE", default_value = "0%", value_parser = share)]
     failed: f64,
-    /// Of transactions (list-append, rw-register): what the database keeps: strict-serializable,
+    /// Isolation level of the simulated database, for list-append and rw-register: strict-serializable,
     /// snapshot-isolation or read-committed [default: strict-serializable]
     #[arg(long, value_name = "LEVEL", value_parser = level)]
     level: Option<Level>,
-    /// Of transactions: how many micro-operations they have at most
+    /// Maximum number of micro-operations per transaction
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     steps: u32,
-    /// Of transactions: how unevenly keys are chosen, as the exponent of Zipf's law
+    /// Zipf exponent of the key distribution, for transactions
     #[arg(long, value_name = "EXPONENT", default_value_t = 0.0, value_parser = skew)]
     skew: f64,
-    /// What is to be wrong with it: --list-anomalies
+    /// The anomaly to plant; see --list-anomalies
     #[arg(long, value_name = "NAME")]
     anomaly: Option<String>,
-    /// Fixes the history [default: a new one, printed]
+    /// The seed [default: random, printed]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// How it is written: edn, json, jsonl, porcupine, jepsen-log or history-text; of rw-register also
-    /// plume, sessions or dbcop [default: edn, or by the file's ending]
+    /// Output format: edn, json, jsonl, porcupine, jepsen-log or history-text; for rw-register also plume, sessions or
+    /// dbcop [default: from the file's extension, else edn]
     #[arg(long, value_name = "FORMAT", value_parser = format)]
     format: Option<Named<Option<Format>>>,
-    /// The file to be written [default: standard output]
+    /// The output file [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Say what was written as JSON, instead of the label in words
+    /// Print a JSON summary instead of the text label
     #[arg(long)]
     json: bool,
-    /// Show what can be wrong with each model's histories
+    /// List the anomalies that each model supports
     #[arg(long)]
     list_anomalies: bool,
 }
 
-/// How many values there are; `None`: each is used once.
+/// The number of distinct values. `None` makes every value unique.
 #[derive(Clone, Copy, Debug)]
 struct Values(Option<u32>);
 
@@ -173,13 +173,13 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Where the operation is at which it goes wrong.
+/// The line number of the operation with the planted anomaly.
 fn line(made: &duress_synth::Labelled, to: Format) -> Option<u64> {
     let operation = made.history.operations.get(made.planted?)?;
     Some((operation.invoked.line + header_lines(&made.history, to)) as u64)
 }
 
-/// What a checker must find.
+/// The verdict that a checker must reach.
 fn word(label: Label) -> &'static str {
     match label {
         Label::Valid => "valid",
@@ -188,7 +188,7 @@ fn word(label: Label) -> &'static str {
     }
 }
 
-/// The same in words, with the reason.
+/// The expected verdict, with the planted anomaly and its location.
 fn label(made: &duress_synth::Labelled, to: Format, anomaly: Option<&str>) -> String {
     let planted = match (anomaly, line(made, to)) {
         (Some(anomaly), Some(line)) => format!(": {anomaly} at the operation of line {line}"),

@@ -51,23 +51,23 @@ fn seeds(text: &str) -> Result<u64, String> {
 pub(crate) struct HuntArgs {
     #[command(flatten)]
     pub(crate) asked: ScenarioArgs,
-    /// How many seeds to run
+    /// Number of seeds to run
     #[arg(long, value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
-    /// How long to hunt at most [default: 60s, without --seeds]
+    /// Time limit [default: 60s, without --seeds]
     #[arg(long, value_name = "DURATION")]
     pub(crate) time: Option<String>,
-    /// On how many threads [default: one for each core]
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
     pub(crate) jobs: Option<u16>,
-    /// Go on after the first finding, and group what is found by what was violated
+    /// Continue after the first finding, and group findings by violated property
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// Kinds of faults beside the scenario's own, as in `duress list faults`: power-loss, slow-disk,
-    /// clock-rate, slow, …, or none [default: what the scenario's faults imply]
+    /// Fault kinds to add to the scenario's (`duress list faults`): power-loss, slow-disk, clock-rate, slow, …, or none
+    /// [default: those implied by the scenario's faults]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) also: Option<Vec<String>>,
-    /// How long a finding may be made smaller
+    /// Time limit for shrinking each finding
     #[arg(long, value_name = "DURATION", default_value = "30s")]
     pub(crate) shrink: String,
     #[command(flatten)]
@@ -225,14 +225,14 @@ fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
     }
 }
 
-/// What nodes stated of themselves, and how often.
+/// The facts that nodes reported, with their counts.
 fn facts(hunted: &Hunted) -> String {
     let fact = |(what, count): (&smol_str::SmolStr, &u64)| format!("{what} {} times", statistics::grouped(*count));
     let facts: Vec<String> = hunted.facts.iter().map(fact).collect();
     if facts.is_empty() { String::new() } else { format!("nodes stated: {}\n", facts.join(", ")) }
 }
 
-/// What the target assumes of clocks, and whether this hunt's faults respected that.
+/// The target's clock assumption, and whether this hunt's faults respected it.
 fn assumption(scenario: &Scenario, extras: &Extras) -> Option<String> {
     let facts = scenario.target.facts();
     let drift = facts.clock_drift_ppm?;

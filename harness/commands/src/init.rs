@@ -1,4 +1,4 @@
-//! `duress init`: writes a scenario that runs at once, with the programs that it needs, to begin from.
+//! `duress init`: writes a ready-to-run starter scenario and the programs that it needs.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,21 +21,21 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// What to begin from
+    /// The template
     #[arg(value_name = "KIND", value_parser = kinds())]
     kind: String,
-    /// Where to write it
+    /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
-    /// Write over files that are there
+    /// Overwrite existing files
     #[arg(long)]
     force: bool,
-    /// Say what was written as JSON
+    /// Print the written files as JSON
     #[arg(long)]
     json: bool,
 }
 
-/// What the targets of this program have to begin from.
+/// The templates of all targets.
 fn starts() -> impl Iterator<Item = &'static Start> {
     engine().targets().flat_map(|kit| kit.starts())
 }
@@ -57,7 +57,7 @@ pub(crate) fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     let failed = |path: &Path, e| Failure::Usage(format!("can't write {}: {e}", path.display()));
     std::fs::create_dir_all(&args.dir).map_err(|e| failed(&args.dir, e))?;
     for (name, text) in start.files {
-        // Its comments say how to run it, from the directory that it has here.
+        // Strip the template's folder from the commands in its comments, so that they work in the new directory.
         files::replace(&path(name), text.replace(start.folder, "").as_bytes()).map_err(|e| failed(&path(name), e))?;
     }
     let files: Vec<String> = start.files.iter().map(|(name, _)| path(name).display().to_string()).collect();

@@ -1,4 +1,4 @@
-//! The processes that only `duress` itself starts: nodes, client hosts, and one that tells the time.
+//! Hidden subcommands for the processes that `duress` starts itself: nodes, client hosts, agents and the clock probe.
 
 use std::ffi::OsString;
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -29,21 +29,21 @@ pub(crate) struct InternalArgs {
 // For the agent, which its controller starts.
 #[derive(Debug, Args)]
 pub(crate) struct AgentArgs {
-    /// Where it keeps what is the run's; named only in the process that works
+    /// The directory for the run's files; passed only to the worker process
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// Wait for another connection when one breaks
+    /// Wait for a reconnect if the connection breaks
     #[arg(long)]
     lasting: bool,
-    /// Leave its host on the network that it finds
+    /// Use the host's existing network instead of the overlay
     #[arg(long)]
     host_network: bool,
-    /// Lead to the agent that is running already, with this folder
+    /// Reconnect to the running agent that uses this folder
     #[arg(long)]
     again: Option<PathBuf>,
 }
 
-/// What a process has to say goes to standard error, which is its log. Its own clock tells when.
+/// Logs to standard error, which is the process's log file. Timestamps come from the process's own clock.
 fn log() {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).with_target(false);
     log.with_max_level(tracing::Level::INFO).init();
@@ -66,18 +66,18 @@ pub(crate) fn client(args: &InternalArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Attends to a node of a target of programs.
+/// Runs the node monitor of an external program.
 pub(crate) fn attend(args: &InternalArgs) -> Result<ExitCode, Failure> {
     of_programs(args, |kit, config, control| kit.attend(config, control))
 }
 
-/// Becomes what the image of this host runs.
+/// Replaces this process with the command of the host's image.
 pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
     let (kit, config) = programs(args)?;
     Err(Failure::Infrastructure(kit.contained(config, duress_docker::image_starts())))
 }
 
-/// Runs the clients of a host that ask a target of programs.
+/// Runs one host's clients for a target of external programs.
 pub(crate) fn clients(args: &InternalArgs) -> Result<ExitCode, Failure> {
     of_programs(args, |kit, config, control| kit.run_clients(config, control))
 }
@@ -92,14 +92,14 @@ fn of_programs(
     Ok(ExitCode::SUCCESS)
 }
 
-/// The target of programs that is meant, and what it needs to know.
+/// The program adapter named in `--config`, and its configuration.
 fn programs(args: &InternalArgs) -> Result<(&'static dyn AsPrograms, serde_json::Value), Failure> {
     let (target, config): (String, serde_json::Value) = config(args)?;
     let kit = engine().target(&target).and_then(|kit| kit.programs());
     Ok((kit.ok_or_else(|| Failure::Usage(format!("there are no programs {target:?}")))?, config))
 }
 
-/// Makes one host for a controller elsewhere.
+/// Provides one host to a remote controller.
 pub(crate) fn agent(args: &AgentArgs) -> Result<ExitCode, Failure> {
     let network = if args.host_network { Network::Host } else { Network::Overlay };
     let ended = match &args.again {
@@ -130,17 +130,17 @@ fn control(args: &InternalArgs) -> Result<Option<UnixStream>, Failure> {
     let Some(number) = args.control_fd else { return Ok(None) };
     nix::fcntl::fcntl(borrow(number)?, nix::fcntl::FcntlArg::F_GETFD)
         .map_err(|e| Failure::Usage(format!("--control-fd {number}: {e}")))?;
-    // SAFETY: the descriptor is open (checked above) and was made for this process alone by the one
-    // that started it; nothing else here knows its number, so this is its only owner.
+    // SAFETY: the descriptor is open (checked above), and the parent created it for this process alone. No other code
+    // here knows its number, so this is its only owner.
     let owned = unsafe { OwnedFd::from_raw_fd(number) };
     Ok(Some(UnixStream::from(owned)))
 }
 
-#[expect(unsafe_code, reason = "an inherited descriptor can only be looked at by its number")]
+#[expect(unsafe_code, reason = "an inherited descriptor can only be inspected by its number")]
 fn borrow(number: i32) -> Result<std::os::fd::BorrowedFd<'static>, Failure> {
     if number < 3 {
         return Err(Failure::Usage(format!("--control-fd {number} is a standard stream")));
     }
-    // SAFETY: not -1, and used only to ask whether it is open.
+    // SAFETY: the number is not -1, and the borrow is used only to check whether the descriptor is open.
     Ok(unsafe { std::os::fd::BorrowedFd::borrow_raw(number) })
 }

@@ -1,4 +1,4 @@
-//! `duress list`.
+//! `duress list`: lists the targets, workloads, faults and other plugins.
 
 use std::process::ExitCode;
 
@@ -17,29 +17,29 @@ use crate::json;
 
 /// Reported for every run that stored data, without being chosen.
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
-/// What judges nodes' logs, which are no part of a history.
+/// The checker of node logs, which are not part of a history.
 const LOG_PATTERNS: (&str, &str) =
     ("log-patterns", "no node's log tells of a crash or of damage; a finding beside the verdict");
 
-/// Every judge, with one line each.
+/// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
     engine().checkers().iter().map(|judge| (judge.name(), judge.about())).chain([READ_BACK, LOG_PATTERNS])
 }
 
-/// What can be listed.
+/// The sections that are listed by default.
 pub(crate) const SECTIONS: [&str; 9] =
     ["targets", "workloads", "faults", "selectors", "grudges", "checkers", "models", "anomalies", "bugs"];
 
-/// The targets once more, by family.
+/// The section of targets grouped by family.
 const SYSTEMS: &str = "systems";
-/// Where clusters run (`--world`).
+/// The section of `--world` values.
 const WORLDS: &str = "worlds";
-/// What is listed only if it is asked for.
+/// The sections that are listed only on request.
 const MORE: [&str; 2] = [SYSTEMS, WORLDS];
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Only these
+    /// Show only this section
     #[arg(value_name = "WHAT", value_parser = SECTIONS.into_iter().chain(MORE).collect::<Vec<_>>())]
     pub(crate) what: Option<String>,
     /// Print the lists as JSON
@@ -75,7 +75,7 @@ pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// What a history can be judged against.
+/// Prints the models that a history can be checked against.
 pub(crate) fn models() {
     const WIDTH: usize = 80;
     println!("Models of histories (duress check PATH --model)");
@@ -96,12 +96,12 @@ pub(crate) fn models() {
     println!();
 }
 
-/// What can be wrong with a generated history.
+/// Prints the anomalies that can be planted in a generated history.
 pub(crate) fn anomalies() {
     println!("{}\n", section("anomalies", &engine().definitions()).text());
 }
 
-/// What is said of a fault, a selector, a grudge or a judge.
+/// The description of a fault, selector, grudge, checker or model.
 pub(crate) fn about(name: &str) -> Option<String> {
     let plugs = engine().definitions();
     let of = |what: &&str| {
@@ -112,12 +112,12 @@ pub(crate) fn about(name: &str) -> Option<String> {
     ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(of)
 }
 
-/// A list: rows of words under a title.
+/// A titled table.
 struct List {
     title: String,
-    /// What each row has, for programs.
+    /// The column names, which are the JSON keys.
     columns: &'static [&'static str],
-    /// So many of them are for people, too.
+    /// The number of leading columns in text output.
     shown: usize,
     rows: Vec<Vec<String>>,
 }
@@ -131,7 +131,7 @@ impl List {
         List { title: title.into(), columns, shown: N, rows: rows.map(Vec::from).collect() }
     }
 
-    /// What follows after a name and a line about it is for programs.
+    /// A list whose columns after the name and description appear only in JSON.
     fn with_more<const N: usize>(
         title: &str,
         columns: &'static [&'static str; N],
@@ -140,7 +140,7 @@ impl List {
         List { shown: 2, ..List::new(title, columns, rows) }
     }
 
-    /// For a person: as wide as the terminal.
+    /// Renders the list as text, wrapped to the terminal's width.
     fn text(&self) -> String {
         let mut builder = Builder::default();
         self.rows.iter().for_each(|row| builder.push_record(&row[..self.shown]));
@@ -174,7 +174,7 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
         }
         SYSTEMS => {
             let mut all: Vec<_> = plugs.targets.iter().map(|one| [one.family(), one.name(), one.about()]).collect();
-            // Families in the order in which their first members come.
+            // Order families by their first target.
             let first = |family: &str| plugs.targets.iter().position(|target| target.family() == family);
             all.sort_by_key(|[family, ..]| first(family));
             let title = "Systems by family (duress explain NAME tells more)";
@@ -231,7 +231,7 @@ fn section(what: &str, plugs: &Plugs<'_>) -> List {
     }
 }
 
-/// What can be chosen about a plug; all of it, in a scenario or by `--set`.
+/// The options of a plugin. Each can be set in a scenario or with `--set`.
 fn options(of: &str, options: &[Opt]) -> List {
     let row = |(path, option): (_, &Opt)| {
         let is = docs::possible(&option.kind).replace('`', "");
@@ -244,7 +244,7 @@ fn options(of: &str, options: &[Opt]) -> List {
 
 /// The bugs of each target.
 fn bugs(plugs: &Plugs<'_>) -> List {
-    // In the order in which they are first named, each with all targets that have it.
+    // Bugs in order of first appearance, each with all the targets that have it.
     let mut all: Vec<(Bug, Vec<&str>)> = Vec::new();
     for target in plugs.targets {
         for bug in target.bugs() {
@@ -266,7 +266,7 @@ mod tests {
 
     use super::*;
 
-    /// A checker that may judge a run and isn't listed could not be looked up.
+    /// Users must be able to look up every checker that can appear in a run's results.
     #[test]
     fn every_checker_of_a_run_is_listed() {
         let listed: Vec<&str> = checkers().map(|(name, _)| name).collect();
@@ -282,7 +282,7 @@ mod tests {
                 };
                 let scenario = match Scenario::from_options(&options, &plugs) {
                     Ok(scenario) => scenario,
-                    // Not every target has what every workload asks for.
+                    // Not every target supports every workload.
                     Err(error) if error.to_string().contains("does not serve") => continue,
                     Err(error) if error.to_string().contains("target adds to a set") => continue,
                     Err(error) if error.to_string().contains("idle workload would check nothing") => continue,
@@ -294,7 +294,7 @@ mod tests {
                 }
             }
         }
-        assert!(pairs >= 10, "only {pairs} targets and workloads go together");
+        assert!(pairs >= 10, "only {pairs} compatible pairs of target and workload");
         let logs = duress_health::log_patterns::check(std::iter::empty(), duress_health::log_patterns::FAILURES);
         assert!(listed.contains(&&*logs.checker), "{} is not listed", logs.checker);
     }

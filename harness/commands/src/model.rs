@@ -1,4 +1,4 @@
-//! `duress model`: every state that a tiny cluster can reach, instead of those that a run happens to.
+//! `duress model`: explores every reachable state of a tiny cluster.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -37,67 +37,67 @@ Exit codes: 0 every state within the bounds was reached and all is well; 1 a cou
 
 #[derive(Debug, Args)]
 pub(crate) struct ModelArgs {
-    /// What to explore, as in `list targets`
+    /// The target to explore; see `list targets`
     #[arg(value_name = "TARGET", required_unless_present = "named")]
     target: Option<String>,
-    /// The same
+    /// The target to explore, as an option
     #[arg(id = "named", long = "target", value_name = "TARGET", conflicts_with = "target")]
     named: Option<String>,
-    /// What clients do: register or lock [default: the first that the target serves]
+    /// The workload: register or lock [default: the first that the target supports]
     #[arg(long, value_name = "KIND")]
     workload: Option<String>,
-    /// How many nodes [default: 3, or fewer if the target usually has fewer]
+    /// Number of nodes [default: 3, or the target's default if smaller]
     #[arg(long, value_name = "N")]
     nodes: Option<String>,
     /// Plant a bug (duress list bugs)
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
-    /// Change one key of the target, such as target.read_quorum=1; may be repeated
+    /// Override a target key, such as target.read_quorum=1; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// How many operations: one client writes, another reads, a third writes …
+    /// Number of operations, each by its own client, alternating writes and reads
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=30))]
     ops: u8,
-    /// What one client asks, in order, such as write,read; may be repeated, instead of --ops
+    /// One client's operations in order, such as write,read; may be repeated, and replaces --ops
     #[arg(long = "client", value_name = "OPS", conflicts_with = "ops")]
     clients: Vec<String>,
-    /// How many timers run out, on all nodes together
+    /// Maximum number of timer expirations across all nodes
     #[arg(long, value_name = "N", default_value_t = 1)]
     timeouts: u8,
-    /// How many times a node loses its memory and starts again
+    /// Maximum number of crashes, in which a node loses its memory and restarts
     #[arg(long, value_name = "N", default_value_t = 0)]
     crashes: u8,
-    /// How many messages arrive twice
+    /// Maximum number of duplicated messages
     #[arg(long, value_name = "N", default_value_t = 0)]
     duplicates: u8,
-    /// How many times a client asks again
+    /// Maximum number of client retries
     #[arg(long, value_name = "N", default_value_t = 0)]
     retries: u8,
-    /// No node goes beyond this term
+    /// Maximum term of any node
     #[arg(long, value_name = "N", default_value_t = 4)]
     terms: u64,
-    /// How many messages are on their way on a link at most
+    /// Maximum number of messages in flight per link
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
     in_flight: u8,
-    /// Messages of a link may overtake each other
+    /// Allow a link to reorder messages
     #[arg(long)]
     reordering: bool,
-    /// Nodes go on while their disks work
+    /// Let nodes continue while a disk sync is pending
     #[arg(long)]
     overlapping_syncs: bool,
-    /// Wall clocks are an hour apart
+    /// Set wall clocks an hour apart
     #[arg(long)]
     skewed_clocks: bool,
-    /// Begin with nodes just started, not with a cluster at work
+    /// Start from freshly booted nodes instead of a serving cluster
     #[arg(long)]
     cold: bool,
-    /// Give up at about this many states; each takes about a kilobyte
+    /// Stop at about this many states; each takes about a kilobyte
     #[arg(long, value_name = "N", default_value_t = 3_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     max_states: u64,
-    /// Give up after this long
+    /// Time limit
     #[arg(long, value_name = "DURATION", default_value = "60s")]
     time: String,
-    /// On how many threads [default: one for each core]
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
     threads: Option<u16>,
     /// Serve stateright's explorer at this address, or at this port of the loopback interface
@@ -162,7 +162,7 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
     Ok(exit::of(report.verdict))
 }
 
-/// The target is described as in a scenario, so that everything has the same names and defaults.
+/// Builds a scenario for the target, so that its options have the same names and defaults as in runs.
 fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
     let of = |nodes: Option<String>| {
         let options = Options {
@@ -178,7 +178,7 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
         resolve(engine(), None, &options)
     };
     let usual = of(args.nodes.clone())?;
-    // Each node more makes for many times as many states.
+    // Each additional node multiplies the number of states.
     if args.nodes.is_none() && usual.target.nodes() > 3 { of(Some("3".into())) } else { Ok(usual) }
 }
 
@@ -188,7 +188,7 @@ fn asked(scenario: &Scenario) -> String {
     format!("{} {} nodes{bug}", scenario.target.nodes(), scenario.target.kind())
 }
 
-/// Explores, and shows on a terminal how far it has come.
+/// Runs the model checker, showing progress on a terminal.
 fn explored(model: ModelCheck) -> ModelCheckReport {
     let bar = match std::io::stderr().is_terminal() {
         true => ProgressBar::new_spinner(),
@@ -210,7 +210,7 @@ fn explored(model: ModelCheck) -> ModelCheckReport {
     report
 }
 
-/// A counterexample's messages, each where it arrives.
+/// Charts a counterexample, with each message at the step that delivers it.
 fn chart(scenario: &Scenario, story: &Story) -> String {
     let steps: Vec<What> = story
         .steps

@@ -7,13 +7,12 @@ use duress_scenario::Scenario;
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::frontend::engine;
 
-/// The scenario that the command line asks for, with a seed. `time` is its `--time`.
+/// The scenario that the arguments describe, with a seed. `time` is the value of `--time`.
 pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
     duress_engine::scenario::load(engine(), args.scenario.as_deref(), &args.options(time))
 }
 
-/// The command that asks for the same again. In the real world the seed fixes what is asked for,
-/// not what happens.
+/// The command that repeats a run. On real processes the seed fixes the operations and the schedule, not the outcome.
 pub(crate) fn again(scenario: &Scenario, args: &RunArgs) -> String {
     let run = args;
     let RunArgs { asked: args, time, .. } = args;

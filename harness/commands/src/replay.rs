@@ -1,5 +1,4 @@
-//! `duress replay`: repeats what a hunt found, exactly in the simulator, or as far as that goes on
-//! a real cluster.
+//! `duress replay`: repeats a finding, exactly in the simulator or approximately on a real cluster.
 
 mod simulated;
 
@@ -23,17 +22,17 @@ use crate::{backends, console};
 pub(crate) struct ReplayArgs {
     /// A *.repro.yaml file, the directory of the hunt that found it, or a bundle
     pub(crate) file: PathBuf,
-    /// Show everything that happens: an event log and a message sequence chart
+    /// Show the full event log and a message sequence chart
     #[arg(long)]
     pub(crate) trace: bool,
-    /// Where to play it: sim repeats it exactly; local plays its faults on a real cluster [default: sim, and
-    /// where it was for a bundle of real processes]
+    /// Use sim for an exact replay, or a backend such as local to inject the faults on a real cluster [default: sim, or
+    /// the default backend for a bundle of a real run]
     #[arg(long, value_name = "WORLD", value_parser = backends::worlds())]
     pub(crate) world: Option<String>,
-    /// Run the programs that a bundle's scenario names, though they may be anything
+    /// Allow a bundle's scenario to run arbitrary programs
     #[arg(long)]
     pub(crate) allow_programs: bool,
-    /// How often
+    /// Number of repetitions
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) times: u32,
     /// Multiply the times of a repro's faults by this factor on a real cluster, where a minimized schedule
@@ -44,10 +43,10 @@ pub(crate) struct ReplayArgs {
     /// long; 0s turns that off [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
-    /// Where real runs and new repro files are kept
+    /// Directory for real runs and new repro files
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
-    /// Print what came of it as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -83,7 +82,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 }
 
 fn play_finding(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    // A file from somebody else must not run programs, nor be played by a simulator that can't.
+    // An untrusted repro must not run programs, and its target must support simulation.
     assemble::can_be_simulated(engine(), &repro.case.scenario)?;
     match args.world.as_deref().unwrap_or(SIM) {
         SIM => simulated::replay(repro, source, args),
@@ -91,7 +90,7 @@ fn play_finding(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<Exit
     }
 }
 
-/// Plays the scenario of somebody's run of real processes again.
+/// Repeats the scenario of a bundled real run.
 fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let world = match args.world.as_deref() {
         Some(SIM) => {
@@ -116,8 +115,7 @@ fn bundled(scenario: &[u8], broken: &[String], version: &str, args: &ReplayArgs)
     play(backend, &scenario, &property, args)
 }
 
-/// Plays the schedule on a real cluster, again and again. There the file fixes what is asked for;
-/// what happens is up to the machine.
+/// Runs a repro's schedule on a real cluster. The repro fixes the inputs, but the outcome depends on real timing.
 fn real(backend: &dyn Backend, repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let stretch = args.stretch.unwrap_or(DEFAULT_STRETCH);
     let scenario = cluster::stretched(engine(), repro, source, stretch);
@@ -133,7 +131,7 @@ fn real(backend: &dyn Backend, repro: &Repro, source: Source, args: &ReplayArgs)
     play(backend, &scenario, &repro.property, args)
 }
 
-/// Runs a scenario as often as was asked for, and says in how many runs a promise was broken.
+/// Runs a scenario `--times` times, and reports how many runs violated the property.
 fn play(
     backend: &dyn Backend,
     scenario: &Scenario,

@@ -48,7 +48,7 @@ pub(crate) fn explanation(judged: &Judged) -> String {
     lines.join("\n") + "\n\n"
 }
 
-/// Prints the results of a run. `again` is the command that repeats it.
+/// Prints the results of a run. `rerun_command` is the command that repeats it.
 pub(crate) fn show(judged: &Judged, directory: &RunDir, scenario: &Scenario, again: &str, json: bool) {
     show_with(judged, directory, scenario, again, json, stored_page(directory).as_deref());
 }

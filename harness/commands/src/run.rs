@@ -56,7 +56,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let judged = match real::carry_out(engine(), backend, &directory, &scenario, how, show) {
         Ok(judged) => judged,
         Err(failure) => {
-            // Who reads reports only is to hear of it, too.
+            // Record the failure in the CI reports too, which may be all that the user reads.
             if let Some(mut told) = seen {
                 told.words = failure.to_string();
                 told.promises.push(Promise {
@@ -77,7 +77,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     Ok(report_files::exit_code(judged.results.verdict, written && traced))
 }
 
-/// First words of a run: everything needed to ask for the same again.
+/// Prints a run's header, with everything needed to repeat it.
 fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: &RunArgs) {
     if backend.name() != engine().default_backend() {
         println!("{}", abilities(backend, scenario));
@@ -91,7 +91,8 @@ fn announce(backend: &dyn Backend, scenario: &Scenario, directory: &Path, args: 
     println!();
 }
 
-/// What a world can do of a scenario that has passed [`real::check`], and what it could not.
+/// Describes the backend's fault support for a scenario that has passed [`real::check`], including unsupported families
+/// that the scenario does not use.
 fn abilities(backend: &dyn Backend, scenario: &Scenario) -> String {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();

@@ -1,4 +1,4 @@
-//! `duress schedule`: the timetable of a scenario's faults, before anything runs.
+//! `duress schedule`: prints a scenario's fault schedule without running it.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -29,7 +29,7 @@ The same seed gives the same timetable in every run, in both worlds. Whom a sele
 pub(crate) struct ScheduleArgs {
     #[command(flatten)]
     asked: ScenarioArgs,
-    /// How long the clients work [default: 30s]
+    /// Duration of the workload [default: 30s]
     #[arg(long, value_name = "DURATION")]
     time: Option<String>,
 }
@@ -53,7 +53,7 @@ pub(crate) fn schedule(args: &ScheduleArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The faults in the order in which they can begin, each with that moment.
+/// The faults with their earliest start times, sorted by those times.
 fn rows(schedule: &Schedule) -> Vec<(&Timed, Option<Duration>)> {
     let earliest: BTreeMap<u64, Duration> = schedule.earliest();
     let mut rows: Vec<_> =
@@ -76,7 +76,7 @@ fn table(rows: &[(&Timed, Option<Duration>)]) -> String {
     terminal::drawn(builder, console::options())
 }
 
-/// When a fault begins, in words.
+/// Describes a fault's start time or trigger.
 fn begins(timed: &Timed, earliest: Option<Duration>) -> String {
     let Some(trigger) = &timed.when else { return rounded(timed.at) };
     let delay = if timed.at.is_zero() { String::new() } else { format!(" + {}", rounded(timed.at)) };
@@ -88,7 +88,7 @@ fn begins(timed: &Timed, earliest: Option<Duration>) -> String {
     }
 }
 
-/// What comes after the main phase.
+/// Describes the recovery phase.
 fn end(scenario: &Scenario) -> String {
     let time = format_duration(scenario.time);
     let bound = format_duration(scenario.limits.recovery);

@@ -23,25 +23,25 @@ Ctrl-C ends it. Runs that it has started go on.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// Where runs are kept
+    /// Directory of stored runs
     #[arg(default_value = "duress-runs")]
     directory: PathBuf,
-    /// Where to listen
+    /// Address to listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
-    /// Remove runs that are older, now and every hour; those that failed stay ten times as long
+    /// Remove runs older than this, at startup and hourly; failed runs are kept ten times as long
     #[arg(long, value_name = "DURATION")]
     keep_for: Option<String>,
-    /// Keep at most so many runs; those that passed go first, then the oldest
+    /// Maximum number of stored runs; passing runs are removed first, oldest first
     #[arg(long, value_name = "N")]
     keep_runs: Option<usize>,
-    /// Keep at most so much, such as 20GiB
+    /// Maximum total size of stored runs, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     keep_size: Option<u64>,
     /// Let "run again" start the programs that a stored scenario names, and let bundles include its files
     #[arg(long)]
     allow_programs: bool,
-    /// Say where it listens as JSON
+    /// Print the server's URL as JSON
     #[arg(long)]
     json: bool,
 }

@@ -1,4 +1,4 @@
-//! `duress suite`: many scenarios, each with what must come of it, and one report.
+//! `duress suite`: runs many scenarios against their expected results, and writes one report.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,22 +43,22 @@ else came of a scenario; 2 of some it can't be told, or time was over; 254 the h
 pub(crate) struct SuiteArgs {
     /// The suite's file
     file: PathBuf,
-    /// How many entries are carried out at a time [default: half the cores]
+    /// Number of entries to run in parallel [default: half the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
-    /// How long all may take; what has not begun by then is unknown
+    /// Time limit for the whole suite; entries that have not started by then are unknown
     #[arg(long, value_name = "DURATION")]
     time: Option<String>,
-    /// Begin an entry beside others only while so much memory is free, such as 2GiB
+    /// Free memory required to start an entry while others are running, such as 2GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     memory: Option<u64>,
-    /// Only one part of the entries, such as hash:2/5, the second of five
+    /// Run only one shard of the entries, such as hash:2/5 for the second of five
     #[arg(long, value_name = "PART")]
     partition: Option<Partition>,
     /// Reuse the last results of entries whose scenario, files, expectation and Duress binary are unchanged
     #[arg(long)]
     resume: bool,
-    /// Where runs are kept
+    /// Directory for stored runs
     #[arg(long, value_name = "DIR", default_value = "duress-runs")]
     out: PathBuf,
     /// Print the results as JSON instead of a summary
@@ -66,11 +66,11 @@ pub(crate) struct SuiteArgs {
     json: bool,
     #[command(flatten)]
     reports: ReportArgs,
-    /// Find the commit that broke it, from one in which all was as expected to one in which it isn't
+    /// Find the commit that broke the suite, between a passing and a failing commit
     #[arg(long, num_args = 2, value_names = ["GOOD", "BAD"])]
     #[arg(conflicts_with_all = ["partition", "resume", "junit", "sarif", "markdown"])]
     bisect: Option<Vec<String>>,
-    /// With --bisect: builds what is under test, in the folder of a commit's files
+    /// With --bisect: the build command, run in each commit's worktree
     #[arg(last = true, requires = "bisect")]
     build: Vec<String>,
 }
@@ -113,7 +113,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         }
     }
     let code = reports::tell(&args.reports, &outcome.ci_reports(), verdict, args.json);
-    // Nothing is known of any scenario: the harness is what failed.
+    // An unknown verdict caused by the infrastructure exits as a harness failure.
     let harness = class == Some(Class::Infrastructure) && verdict == Verdict::Unknown;
     Ok(if harness { Failure::Infrastructure(String::new()).code() } else { code })
 }

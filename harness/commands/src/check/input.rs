@@ -1,4 +1,4 @@
-//! The arguments that name a history and say how it is read.
+//! The arguments that locate and parse a history.
 
 use std::path::Path;
 
@@ -8,37 +8,35 @@ use duress_core::history::{Failed, NilRead};
 use duress_engine::Failure;
 use duress_formats::{Columns, Field, Format, Keys, Options, Order};
 
-// How a history is to be read.
+// Options for parsing a history.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Reading {
-    /// How it is written: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv,
-    /// calls, intervals; a tool's name (jepsen, maelstrom, knossos, elle, limo, violat, polylin) stands
-    /// for what it writes
+    /// Input format: auto, jsonl, json, edn, jepsen-log, history-text, porcupine, records, csv, calls, intervals; a
+    /// tool's name (jepsen, maelstrom, knossos, elle, limo, violat, polylin) selects that tool's format
     #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
     format: Named<Option<Format>>,
-    /// What a read of nil tells: unset, or unknown [default: by the format]
+    /// Meaning of a read that returns nil: unset or unknown [default: depends on the format]
     #[arg(long, value_name = "MEANING", value_parser = nil_read)]
     nil_read: Option<NilRead>,
-    /// What a failed operation tells: drop (nothing), or assert (a cas saw another value) [default:
-    /// by the format]
+    /// Meaning of a failed operation: drop (ignore it) or assert (a cas saw another value) [default: depends on the
+    /// format]
     #[arg(long, value_name = "MEANING", value_parser = failed)]
     failed: Option<Failed>,
     /// Whether values are [key value] tuples: auto, single, or independent
     #[arg(long, value_name = "KEYS", default_value = "auto", value_parser = keys)]
     keys: Keys,
-    /// Which column (by number or name) or field of one record per operation is which: process, f, key,
-    /// value, result, call, return, type, error; such as process=2,f=3,call=start_ns. In histories with
-    /// an entry for each event only time=FIELD
+    /// Map process, f, key, value, result, call, return, type or error to a column (by number or name) or record field,
+    /// such as process=2,f=3,call=start_ns. Histories with one entry per event accept only time=FIELD
     #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = mapped)]
     map: Vec<(Field, String)>,
-    /// Which order things happened in: text, or time (by their times; needed where several clients
-    /// wrote logs of their own) [default: text, unless the times contradict it, which is an error]
+    /// Event order: text (as in the file) or time (by timestamp; needed if clients wrote separate logs) [default: text,
+    /// and contradicting timestamps are an error]
     #[arg(long, value_name = "ORDER", value_parser = order)]
     order: Option<Order>,
-    /// The history was cut out of a longer one: operations may have begun before it
+    /// Treat the history as an excerpt, so operations may have been invoked before its start
     #[arg(long)]
     excerpt: bool,
-    /// The longest text that is read, decompressed, such as 512MiB
+    /// Maximum input size after decompression, such as 512MiB
     #[arg(long, value_name = "SIZE", default_value = "4GiB", value_parser = size)]
     max_bytes: u64,
 }
@@ -64,7 +62,7 @@ pub(crate) struct Named<T>(pub(crate) T);
 
 pub(crate) fn format(name: &str) -> Result<Named<Option<Format>>, String> {
     match name {
-        // Their formats are told apart by the text.
+        // These tools write several formats, which are detected from the content.
         "auto" | "maelstrom" | "elle" | "jepsen" => Ok(Named(None)),
         "knossos" => Ok(Named(Some(Format::Edn))),
         "limo" | "violat" => Ok(Named(Some(Format::Calls))),

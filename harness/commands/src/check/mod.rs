@@ -47,8 +47,8 @@ the command line is wrong.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// A run directory, a history, a Jepsen store directory, or - for standard input; several
-    /// histories are put together by their times
+    /// A run directory, a history, a Jepsen store directory, or - for standard input; several histories are merged by
+    /// timestamp
     #[arg(value_name = "PATH", required_unless_present = "list_models")]
     paths: Vec<PathBuf>,
     /// List the models instead of checking anything
@@ -95,7 +95,7 @@ fn warn_if_uncertified(certify: bool, results: &Results) {
     }
 }
 
-/// An isolation level, by any name that people have for it; Elle's users write them with a colon.
+/// Parses an isolation level by any common name, including Elle's keywords with a leading colon.
 pub(crate) fn level(name: &str) -> Result<Level, String> {
     Level::named(name).ok_or_else(|| {
         let names: Vec<&str> = Level::ALL.iter().map(|level| level.name()).collect();
@@ -108,7 +108,7 @@ fn consistency_model(name: &str) -> Result<Levels, String> {
     Levels::named(name).ok_or_else(|| format!("there are {}", model_names().collect::<Vec<_>>().join(", ")))
 }
 
-/// The model of a name, or what else there is.
+/// Looks up a model by name. The error lists the known models.
 fn model(name: &str) -> Result<Model, Failure> {
     Ok(Model::among(name, engine().checkers())?)
 }

@@ -19,20 +19,20 @@ pub(super) struct Options {
     model: Vec<String>,
     #[command(flatten)]
     reading: Reading,
-    /// How long judging may take [default: 60s, or what the run's scenario says]
+    /// Time limit for checking [default: 60s, or the scenario's limit]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     budget_time: Option<Duration>,
-    /// How much memory searches may use, such as 512MiB [default: 1GiB, or what the scenario says]
+    /// Memory limit for searches, such as 512MiB [default: 1GiB, or the scenario's limit]
     #[arg(long, value_name = "SIZE", value_parser = input::size)]
     budget_memory: Option<u64>,
     /// Confirm the results of linearizability and isolation checks with an independent verifier
     #[arg(long)]
     certify: bool,
-    /// How many permits the semaphore has, for --model semaphore
+    /// Number of permits, for --model semaphore
     #[arg(long, value_name = "N")]
     permits: Option<u64>,
-    /// What was there at first: a value such as 0 or '[1 2]', key by key as x=0,y=0 or '{x 0, y 0}', or
-    /// any if nobody knows [default: as the model says, such as nil; any for an excerpt]
+    /// Initial state: a value such as 0 or '[1 2]', per key as x=0,y=0 or '{x 0, y 0}', or any if unknown [default: the
+    /// model's, such as nil; any for an excerpt]
     #[arg(long, value_name = "VALUE", value_parser = |text: &str| text.parse::<Initial>(), allow_negative_numbers = true)]
     initial: Option<Initial>,
     #[command(flatten)]

@@ -28,19 +28,19 @@ made small; 0 or 2 it is valid or unknown, and nothing was written; 255 it can't
 pub(crate) struct ReduceArgs {
     /// A history, a run directory, a Jepsen store directory, or - for standard input
     history: PathBuf,
-    /// What it is judged against [default: guessed from the operations]
+    /// The model to check against [default: guessed from the operations]
     #[arg(long, value_name = "MODEL")]
     model: Option<String>,
-    /// Where to write what is left [default: standard output]
+    /// File for the minimized history [default: standard output]
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     output: PathBuf,
-    /// How long it may take
+    /// Time limit
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "60s")]
     time: Duration,
-    /// Leave values as they are
+    /// Do not simplify values
     #[arg(long)]
     keep_values: bool,
-    /// Say what came of it as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]

@@ -13,20 +13,20 @@ use crate::json;
 /// How often `--follow` polls for new lines.
 pub(super) const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
 
-// Which cluster is meant, and how it is told.
+// The cluster to act on, and the output format.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Which {
-    /// Which cluster, by its name [default: $DURESS_CONTEXT, else what `context use` chose, else the only one]
+    /// The cluster's name [default: $DURESS_CONTEXT, else the one set by `context use`, else the only one]
     #[arg(long, short = 'c', value_name = "NAME")]
     pub(crate) cluster: Option<String>,
     #[command(flatten)]
     pub(crate) form: Form,
 }
 
-// How something is told.
+// The output format.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Form {
-    /// How to print it
+    /// Output format
     #[arg(long, short = 'o', value_name = "FORMAT", value_enum, default_value_t)]
     pub(crate) output: Format,
     /// The same as -o json
@@ -36,19 +36,19 @@ pub(crate) struct Form {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people
+    /// A table
     #[default]
     Table,
-    /// For people with wide terminals
+    /// A table with extra columns
     Wide,
-    /// For programs
+    /// JSON
     Json,
-    /// For programs and people
+    /// YAML
     Yaml,
 }
 
 impl Which {
-    /// The cluster that is meant; it is there.
+    /// The selected cluster, which must be running.
     pub(crate) fn cluster(&self) -> Result<Kept, Failure> {
         Kept::meant(self.cluster.as_deref())
     }
@@ -59,7 +59,7 @@ impl Form {
         self.output == Format::Wide
     }
 
-    /// Tells what came of a command: to programs as an object, to people as `words` say it.
+    /// Prints `object` as JSON or YAML, or calls `print_text` for the table formats.
     pub(crate) fn tell(&self, object: &impl json::CommandOutput, words: impl FnOnce()) -> Result<ExitCode, Failure> {
         match self.output {
             Format::Yaml => {

@@ -12,12 +12,12 @@ use super::ps::ps;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Context {
-    /// Mean this cluster from now on, wherever none is named
+    /// Set the default cluster
     Use {
-        /// Its name; none for whichever is the only one
+        /// The cluster's name; omit it to clear the default
         name: Option<String>,
     },
-    /// Show all clusters; a star marks the one that is meant
+    /// List all clusters; a star marks the default
     Ls(Form),
 }
 

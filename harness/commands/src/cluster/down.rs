@@ -16,12 +16,12 @@ use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct DownArgs {
-    /// Which [default: the one that is meant by the context, else the only one]
+    /// The cluster's name [default: the current context, else the only cluster]
     name: Option<String>,
-    /// The same, as other commands have it
+    /// The cluster's name, as an option
     #[arg(long, short = 'c', value_name = "NAME", conflicts_with = "name")]
     cluster: Option<String>,
-    /// All that are up
+    /// Stop all clusters
     #[arg(long, conflicts_with_all = ["name", "cluster"])]
     all: bool,
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     let clusters = match (args.all, args.name.as_ref().or(args.cluster.as_ref())) {
         (true, _) => Kept::all()?,
         (_, Some(name)) => Kept::named(name)?.into_iter().collect(),
-        // That it is down already is no error; that it has ended by itself is told.
+        // Having no running cluster is not an error, but clusters that exited on their own are reported.
         (_, None) if registry::chosen().is_none() && !Kept::all()?.iter().any(Kept::is_up) => Kept::all()?,
         (_, None) => vec![Kept::meant(None)?],
     };
@@ -41,7 +41,7 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
     for kept in clusters {
         let results = daemon::stop(engine(), &kept)?;
         let own = exit::of(results.as_ref().map_or(Verdict::Unknown, daemon::shutdown_verdict));
-        // What is broken counts most.
+        // An invalid verdict takes precedence.
         if own != ExitCode::SUCCESS && code != exit::of(Verdict::Invalid) {
             code = own;
         }

@@ -12,10 +12,9 @@ use super::args::{FOLLOW_INTERVAL, Which};
 
 use crate::json;
 
-// Which run, and whether to go on.
 #[derive(Debug, Args)]
 pub(crate) struct EventsArgs {
-    /// Go on as more happens; Ctrl-C ends it
+    /// Keep printing new events until Ctrl-C
     #[arg(long, short)]
     follow: bool,
     #[command(flatten)]
@@ -43,7 +42,7 @@ pub(crate) fn events(args: &EventsArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-/// An event that is no operation, in words.
+/// Describes an event. `None` for events that are not shown, such as operations.
 fn words(event: &EventKind) -> Option<String> {
     Some(match event {
         EventKind::Fault(fault) => {

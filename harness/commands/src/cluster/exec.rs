@@ -16,7 +16,7 @@ use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExecArgs {
-    /// On which host
+    /// The host to run on
     node: String,
     /// The program and its arguments, after `--`
     #[arg(last = true, required = true, value_name = "CMD")]
@@ -25,7 +25,7 @@ pub(crate) struct ExecArgs {
     which: Which,
 }
 
-/// Runs a program on a host, and ends as it did.
+/// Runs a program on a host, and returns its exit code.
 pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
     let wanted = Wanted::Execute { host: args.node.as_str().into(), command: args.command.clone() };
     let (status, log): (i32, Vec<u8>) = args.which.cluster()?.want(&wanted)?;

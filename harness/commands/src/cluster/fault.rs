@@ -28,39 +28,40 @@ Examples:
 Kinds and whom they hit are those of scenarios: `duress list faults`, `selectors` and `grudges`. A fault
 ends by itself after --for, also if nobody is there any more.";
 
-/// What is done to a cluster by hand ends after so long, whatever becomes of who did it.
+/// By default a manual fault heals after this time, even if the user has disconnected.
 const LASTS: &str = "5m";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Faults {
-    /// Do harm, and show that it was done
+    /// Inject a fault and verify that it took effect
     #[command(after_help = EXAMPLES)]
     Add(AddArgs),
-    /// Show what is in force
+    /// List active faults
     Ls(Which),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// What to do: partition, loss, crash, clock-jump, … (`duress list faults`)
+    /// The fault kind: partition, loss, crash, clock-jump, … (`duress list faults`)
     #[arg(value_parser = clap::builder::PossibleValuesParser::new(Kind::ALL.iter().map(|(kind, _)| kind.name())), hide_possible_values = true)]
     kind: String,
-    /// Whom it hits: sides such as 'n1 | n2,n3', a grudge, hosts such as n1,n2, or a selector such as primary
+    /// The affected hosts or links: sides such as 'n1 | n2,n3', a grudge, hosts such as n1,n2, or a selector such as
+    /// primary
     whom: Option<String>,
-    /// What else the kind takes, as in a scenario: by=500ms, share=20%
+    /// Fault parameters in scenario syntax: by=500ms, share=20%
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
     how: How,
 }
 
-// For how long, and on which cluster.
+// Options shared by the commands that inject faults.
 #[derive(Debug, Args)]
 pub(crate) struct How {
-    /// It is healed after this
+    /// Heal the fault after this time
     #[arg(long = "for", value_name = "DURATION", default_value = LASTS)]
     lasts: String,
-    /// Say what would be done, and do nothing
+    /// Show the fault without injecting it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -88,7 +89,7 @@ pub(crate) fn faults(asked: &Faults) -> Result<ExitCode, Failure> {
     }
 }
 
-/// Of a kept cluster, how it was asked for.
+/// The selected cluster and its scenario.
 fn scenario(which: &Which) -> Result<(Kept, Scenario), Failure> {
     let kept = which.cluster()?;
     let scenario = scenario::stored(engine(), &kept.run()?)?;
@@ -99,7 +100,7 @@ fn harm(fault: &Value, how: &How) -> Result<ExitCode, Failure> {
     let lasts = scenario::duration("--for", &how.lasts)?;
     let (kept, scenario) = scenario(&how.which)?;
     let text = written(fault);
-    // Refused here, it is told without the cluster's help.
+    // Validate locally, so that reporting an error needs no request to the cluster.
     let checked = scenario.fault(&text, "the fault").map_err(|error| Failure::Usage(error.to_string()))?;
     if how.dry_run {
         println!("would have {} suffer {} for {}: {text}", kept.name, checked.kind().name(), how.lasts);
@@ -110,7 +111,7 @@ fn harm(fault: &Value, how: &How) -> Result<ExitCode, Failure> {
     tell(&how.which, &json::FaultOutput { faults: Some(vec![shown.clone()]), in_force: None }, &[shown], &heals)
 }
 
-/// Tells what was measured. What is not proven is a failure.
+/// Prints each fault's evidence. The exit code is a failure if any fault is unverified.
 pub(super) fn tell(
     which: &Which,
     output: &impl json::CommandOutput,
@@ -126,7 +127,7 @@ pub(super) fn tell(
     Ok(if shown.iter().all(|one| one.proven) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-// One host, and how.
+// Arguments of `kill`, `pause` and `power`.
 #[derive(Debug, Args)]
 pub(crate) struct Hit {
     /// Hosts, such as n1 or n1,n2, or a selector such as primary
@@ -136,24 +137,22 @@ pub(crate) struct Hit {
     how: How,
 }
 
-/// Does one kind of harm to hosts.
+/// Injects a fault of this kind on the selected hosts.
 pub(crate) fn hit(kind: Kind, args: &Hit) -> Result<ExitCode, Failure> {
     let who: Vec<&str> = args.who.split(',').collect();
     let who = if let [one] = who[..] { one.into() } else { json!(who) };
     harm(&json!({ kind.name(): who }), &args.how)
 }
 
-// Who leaves, and which cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Leave {
-    /// Which node
+    /// The node to stop
     node: String,
     #[command(flatten)]
     which: Which,
 }
 
-/// A node is taken away until it joins again. No target here can change its members, so the others count it as one
-/// that is down.
+/// Stops a node until it rejoins. No target supports membership changes, so the other nodes see it as crashed.
 pub(crate) fn leave(args: &Leave) -> Result<ExitCode, Failure> {
     let how = How { lasts: "24h".into(), dry_run: false, which: args.which.clone() };
     harm(&json!({ Kind::Crash.name(): args.node }), &how)

@@ -19,7 +19,7 @@ pub(crate) struct HealArgs {
     /// Faults, by the numbers that `fault ls` shows
     #[arg(required_unless_present = "all")]
     faults: Vec<u64>,
-    /// All that are in force
+    /// Heal all active faults
     #[arg(long, conflicts_with = "faults")]
     all: bool,
     #[command(flatten)]
@@ -40,16 +40,16 @@ pub(crate) fn heal(args: &HealArgs) -> Result<ExitCode, Failure> {
     tell(&args.which, &json::HealOutput { faults: healed.clone() }, &healed, &last)
 }
 
-// A host, and on which cluster.
+// Arguments of `restart`, `join` and `resume`.
 #[derive(Debug, Args)]
 pub(crate) struct Help {
-    /// Which
+    /// The node's name
     node: String,
     #[command(flatten)]
     which: Which,
 }
 
-/// Heals what one of these kinds does to a host.
+/// Heals the faults of these kinds that affect a node.
 pub(crate) fn help(kinds: &[Kind], args: &Help) -> Result<ExitCode, Failure> {
     let kept = args.which.cluster()?;
     let Standing { look, .. } = kept.want(&Wanted::Look)?;

@@ -12,7 +12,7 @@ use super::operation::{Asked, told};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Kv {
-    /// What a register holds
+    /// Read a register
     Get {
         key: String,
         #[command(flatten)]
@@ -34,13 +34,13 @@ pub(crate) enum Kv {
         from: Value,
         #[arg(value_parser = value, allow_negative_numbers = true)]
         to: Value,
-        /// Take a FROM of `nil` as that text
+        /// Treat a FROM of `nil` as literal text
         #[arg(long)]
         literal: bool,
         #[command(flatten)]
         asked: Asked,
     },
-    /// Read it again and again, and say when it changes; Ctrl-C ends it
+    /// Poll a register and print each change, until Ctrl-C
     Watch {
         key: String,
         #[command(flatten)]
@@ -54,7 +54,7 @@ fn value(text: &str) -> Result<Value, String> {
     Ok(number.map_or_else(|| Value::Text(text.into()), Value::Int))
 }
 
-/// How often a register is read that is watched.
+/// The interval between reads of a watched register.
 const WATCHED: Duration = Duration::from_millis(200);
 
 pub(crate) fn kv(asked: &Kv) -> Result<ExitCode, Failure> {

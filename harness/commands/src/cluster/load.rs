@@ -12,15 +12,15 @@ use crate::json;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Load {
-    /// Have the scenario's clients work
+    /// Start the scenario's workload
     Start {
-        /// Operations per second, all clients together [default: as many as go]
+        /// Total operations per second [default: unlimited]
         #[arg(long, value_name = "N", value_parser = rate)]
         rate: Option<f64>,
         #[command(flatten)]
         which: Which,
     },
-    /// Have them stop
+    /// Stop the workload
     Stop(Which),
 }
 

@@ -12,28 +12,28 @@ use super::operation::{Asked, told};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Lock {
-    /// Ask for a lock; prints the fencing token of the grant
+    /// Acquire a lock and print its fencing token
     Acquire {
         lock: String,
-        /// How long the grant is good for
+        /// Lease duration
         #[arg(long, value_name = "DURATION", default_value = "10s")]
         lease: String,
         #[command(flatten)]
         asked: Asked,
     },
-    /// Keep a lock by renewing it until Ctrl-C, then give it back
+    /// Acquire a lock, renew it until Ctrl-C, then release it
     Hold {
         lock: String,
-        /// How long each grant is good for
+        /// Lease duration of each renewal
         #[arg(long, value_name = "DURATION", default_value = "2s")]
         lease: String,
         #[command(flatten)]
         asked: Asked,
     },
-    /// Give a lock back
+    /// Release a lock
     Release {
         lock: String,
-        /// The token that it was granted with
+        /// The fencing token of the grant
         token: u64,
         #[command(flatten)]
         asked: Asked,
@@ -54,7 +54,7 @@ pub(crate) fn lock(asked: &Lock) -> Result<ExitCode, Failure> {
             };
             let (stop, stopped) = std::sync::mpsc::channel();
             signals::watch(move |_| {
-                // Nobody waits any more once the lock is lost.
+                // The receiver is gone if the lock was lost.
                 let _ = stop.send(());
             })?;
             while stopped.recv_timeout(Duration::from_millis(lease_ms / 2)).is_err() {

@@ -13,15 +13,15 @@ use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
-    /// Only of this node
+    /// Show only this node's log
     node: Option<String>,
-    /// Go on as more is logged; Ctrl-C ends it
+    /// Keep printing new lines until Ctrl-C
     #[arg(long, short)]
     follow: bool,
-    /// Only what was logged in the last so long, such as 30s
+    /// Show only lines newer than this, such as 30s
     #[arg(long, value_name = "DURATION")]
     since: Option<String>,
-    /// Only the last so many lines of each
+    /// Show only the last N lines of each log
     #[arg(long, value_name = "N")]
     tail: Option<usize>,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
     }
     let (several, mut last) = (tails.len() > 1, args.tail);
     let since = args.since.as_ref().map(|text| scenario::duration("--since", text)).transpose()?;
-    // Lines begin with their time, in UTC, so that they can be compared as texts.
+    // Lines start with a UTC timestamp, so string comparison orders them by time.
     let since = since.and_then(|since| std::time::SystemTime::now().checked_sub(since));
     let since = since.map(|since| humantime::format_rfc3339_micros(since).to_string());
     loop {

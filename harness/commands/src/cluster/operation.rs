@@ -11,15 +11,15 @@ use super::args::Which;
 
 use crate::json;
 
-// Who asks, and whom.
+// The client and node of an operation.
 #[derive(Debug, Args)]
 pub(crate) struct Asked {
     #[command(flatten)]
     which: Which,
-    /// Ask this node first
+    /// Contact this node first
     #[arg(long)]
     node: Option<String>,
-    /// Ask as this client: each has its own operations, one at a time
+    /// The client's name; each client has one operation in flight at a time
     #[arg(long = "as", value_name = "CLIENT", default_value = "operator")]
     who: String,
 }
@@ -30,7 +30,7 @@ impl Asked {
         self.which.cluster()?.want(&Wanted::Ask { op, who: self.who.clone(), node })
     }
 
-    /// Has an operation carried out, and tells what came of it. The exit code is 0 only if it happened.
+    /// Invokes an operation and prints its result. The exit code is 0 only if it completes with `ok`.
     pub(super) fn ask(&self, op: Op) -> Result<ExitCode, Failure> {
         let completion = self.completion(op)?;
         self.which

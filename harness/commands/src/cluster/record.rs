@@ -12,17 +12,17 @@ use crate::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecordArgs {
-    /// The directory of a cluster's run [default: the cluster that is meant]
+    /// A cluster's run directory [default: that of the selected cluster]
     run: Option<PathBuf>,
-    /// Which cluster, by its name
+    /// The cluster's name
     #[arg(long, short = 'c', value_name = "NAME")]
     cluster: Option<String>,
-    /// Print it inside a JSON object
+    /// Wrap the scenario in a JSON object
     #[arg(long)]
     json: bool,
 }
 
-/// Prints a scenario that does what was done by hand.
+/// Prints a scenario that repeats the manual faults.
 pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     let directory = match &args.run {
         Some(path) => RunDir::open(path).map_err(|e| Failure::Usage(format!("{} is no run: {e}", path.display())))?,

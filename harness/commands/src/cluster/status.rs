@@ -16,17 +16,17 @@ use super::args::{Form, Which};
 
 use crate::json;
 
-/// How often is looked for more.
+/// The refresh interval of `--watch`.
 const AGAIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
-    /// Which cluster [default: the one that is meant]
+    /// The cluster's name [default: the current context, else the only cluster]
     name: Option<String>,
-    /// The same, as other commands have it
+    /// The cluster's name, as an option
     #[arg(long, short = 'c', value_name = "NAME", conflicts_with = "name")]
     cluster: Option<String>,
-    /// Show it again every second
+    /// Refresh every second
     #[arg(long, short)]
     watch: bool,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
         let object = json::StatusOutput { cluster: kept.name.to_string(), look: look.clone(), violated };
         args.form.tell(&object, || {
             if args.watch {
-                // Home, and what is below goes.
+                // Move the cursor home and clear the screen.
                 crate::console::write(b"\x1b[H\x1b[J");
             }
             print!("{}", told(&kept.name, &look, violated, rate, args.form.is_wide()));

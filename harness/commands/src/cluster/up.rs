@@ -30,16 +30,16 @@ happens is recorded, and judged when it goes down.";
 pub(crate) struct UpArgs {
     #[command(flatten)]
     asked: ScenarioArgs,
-    /// What to call it [default: the scenario's name]
+    /// The cluster's name [default: the scenario's name]
     #[arg(long, value_parser = registry::name)]
     name: Option<String>,
-    /// Where it is to be
+    /// The backend to run on
     #[arg(long, value_name = "WORLD", default_value = engine().default_backend(), value_parser = backends::real())]
     world: String,
-    /// Return as soon as it serves, and keep it in the background
+    /// Run in the background, and return once the cluster is ready
     #[arg(long, short)]
     detach: bool,
-    /// Say what would be started, and start nothing
+    /// Describe the cluster without starting it
     #[arg(long)]
     dry_run: bool,
     /// Don't ask before processes are started on other machines
@@ -47,7 +47,7 @@ pub(crate) struct UpArgs {
     yes: bool,
 }
 
-/// Asks a person, where there is one, before a cluster is kept beyond this machine.
+/// Requires confirmation before starting a cluster on other machines, interactively or with `--yes`.
 fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
     let Some(beyond) = beyond.filter(|_| !yes) else { return Ok(()) };
     if !std::io::stdin().is_terminal() {
@@ -63,7 +63,7 @@ fn agreed(beyond: Option<String>, yes: bool) -> Result<(), Failure> {
     }
 }
 
-// For whoever keeps a cluster in the background.
+// Arguments of the background daemon.
 #[derive(Debug, Args)]
 pub(crate) struct KeepArgs {
     #[arg(long)]
@@ -118,10 +118,10 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Keeps a cluster in the background.
+/// The entry point of the background daemon.
 pub(crate) fn kept(args: &KeepArgs) -> Result<ExitCode, Failure> {
     let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("there is no such run", e))?;
-    // Whoever started this may log out.
+    // Start a new session, so that the daemon survives the user's logout.
     let _ = nix::unistd::setsid();
     keep(&directory, &args.name, &args.world, Keeper::Background)
 }

@@ -16,13 +16,13 @@ pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)
     let found =
         exact(pages, topic).or_else(entry).or_else(|| find(pages, topic).map(|(page, text)| (page, text.to_owned())));
     let (page, mut text) = found?;
-    // What can be said of a system is on a page of its own.
+    // Append a target's options, which are on the reference page.
     let options =
         pages.iter().filter(|(name, _)| *name == OPTIONS && page != OPTIONS).flat_map(|(_, text)| parts(text));
     if let Some((_, part)) = options.into_iter().find(|(heading, _)| *heading == topic) {
         text = format!("{}\n\n{part}", text.trim_end());
     }
-    // Who reads it here doesn't change it.
+    // Strip a leading HTML comment, which is meant for the page's editors.
     let text = match text.split_once("-->\n") {
         Some((comment, rest)) if comment.starts_with("<!--") => rest.trim_start(),
         _ => &text,
@@ -34,7 +34,7 @@ pub(super) fn title(text: &str) -> &str {
     text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default()
 }
 
-/// A page by its name, or a part by its whole heading.
+/// Finds a page by its name, or a section by its exact heading.
 fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
     if let Some((page, text)) = pages.iter().find(|(name, _)| *name == topic) {
         return Some((page, (*text).to_owned()));
@@ -43,11 +43,11 @@ fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
     let part = |(page, text): &(&'static str, &'static str)| {
         parts(text).into_iter().find(|(heading, _)| is(heading)).map(|(_, part)| (*page, part.to_owned()))
     };
-    // What can be said of a system comes after what it does.
+    // Prefer a target's description to its options, which `lookup` appends.
     pages.iter().filter(|(name, _)| *name != OPTIONS).find_map(part)
 }
 
-/// What `list` says of a name, with the row of a table that is about it.
+/// The description that `list` gives for a name, with the matching row of a documentation table.
 fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
     let about = list::about(topic)?;
     let first = |line: &str| line.strip_prefix('|')?.split('|').next().map(|cell| cell.trim().replace('`', ""));
@@ -56,16 +56,16 @@ fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
         let cells: Vec<&str> = row.trim_matches('|').split(" | ").skip(1).map(str::trim).collect();
         Some((*page, cells.join("\n\n")))
     };
-    // Lists of everything say little of each.
+    // Skip overview pages, whose rows have little detail.
     let tables =
         pages.iter().filter(|(name, text)| ![OPTIONS, "bugs"].contains(name) && !text.starts_with("# Faults\n"));
-    // Each page begins with what its things do.
+    // The first matching row on a page is the description.
     let (page, more) = tables.filter_map(row).next().unwrap_or(("checkers", String::new()));
     let more = if more.is_empty() { more } else { format!("\n\n{more}") };
     Some((page, format!("# {topic}\n\n{about}{more}\n\nMore: {} explain {page}", program::name())))
 }
 
-/// A page by its name, or the part of a page whose heading has these words.
+/// Finds a page by its name, or a section whose heading contains the topic.
 fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
     if let Some(page) = pages.iter().find(|(name, _)| *name == topic) {
         return Some(*page);
@@ -75,14 +75,14 @@ fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
     let parts: Vec<_> =
         pages.iter().flat_map(|(name, text)| parts(text).into_iter().map(move |part| (*name, part))).collect();
     let fits = |text: &str| plain(text).contains(&words) || text.to_lowercase().contains(&topic);
-    // The shortest heading is most about it; without one, the shortest part that names it.
+    // Prefer the shortest matching heading, then the shortest section that mentions the topic.
     let about = |(page, (heading, _)): &&(&str, (&str, &str))| (heading.len(), *page == OPTIONS);
     let named = parts.iter().filter(|(_, (heading, _))| fits(heading)).min_by_key(about);
     let told = || parts.iter().filter(|(_, (_, part))| fits(part)).min_by_key(|(_, (_, part))| part.len());
     named.or_else(told).map(|(name, (_, part))| (*name, *part))
 }
 
-/// The parts of a page, each with its heading, up to the next heading of the same or a higher level.
+/// The sections of a page with their headings. Each extends to the next heading of the same or a higher level.
 fn parts(text: &'static str) -> Vec<(&'static str, &'static str)> {
     let mut headings: Vec<(usize, usize)> = Vec::new();
     let (mut at, mut code) = (0, false);

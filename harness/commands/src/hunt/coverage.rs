@@ -1,4 +1,4 @@
-//! How a hunt's coverage is shown and stored.
+//! Renders and serializes a hunt's coverage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +10,16 @@ use tabled::builder::Builder;
 use crate::console;
 use crate::json;
 
-/// So many of what was never tested are named.
+/// Maximum number of untested situations that are named.
 const NAMED: usize = 5;
 
-/// What was tested: each fault and whom it met, by what the cluster was doing. A zero is something
-/// that this hunt says nothing about; a dash is what can't be or isn't looked for.
+/// Coverage tables with a row per fault and affected role, and a column per cluster state. A zero marks an untested
+/// situation, and a dash one that is impossible or not tracked.
 ///
-/// Headings and rows; several tables, because what happens to nodes by themselves has other columns than what
-/// is done to them.
+/// Each table starts with its headings. There are several, because node events such as restarts have different columns
+/// than injected faults.
 pub(super) fn matrices(counts: &BTreeMap<Situation, u64>) -> Vec<Vec<Vec<String>>> {
-    /// (what, whom) → when → how often.
+    /// (fault, role) → cluster state → count.
     type Rows<'a> = BTreeMap<(&'a str, &'a str), BTreeMap<&'a str, u64>>;
     let group = |what: &str| match what {
         "restart" => 1,
@@ -45,7 +45,7 @@ pub(super) fn matrices(counts: &BTreeMap<Situation, u64>) -> Vec<Vec<Vec<String>
     groups.values().map(matrix).collect()
 }
 
-/// The same for a terminal.
+/// The coverage tables as terminal text.
 pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
     if counts.is_empty() {
         return "\nNothing was done to the cluster: there is no coverage.\n".into();
@@ -67,7 +67,7 @@ pub(super) fn table(counts: &BTreeMap<Situation, u64>) -> String {
     text
 }
 
-/// `leader isolated during an election`.
+/// Describes a situation, as in `leader isolated during an election`.
 fn words(situation: &Situation) -> String {
     let Situation { what, whom, when } = situation;
     match *what {
@@ -77,7 +77,7 @@ fn words(situation: &Situation) -> String {
     }
 }
 
-/// The same for programs.
+/// The coverage as JSON rows.
 pub(super) fn stored(counts: &BTreeMap<Situation, u64>) -> Vec<json::CoverageRow> {
     let row = |(one, count): (&Situation, &u64)| json::CoverageRow {
         what: one.what.to_string(),

@@ -1,4 +1,4 @@
-//! A hunt while it goes on: the line that shows how far it is, and Ctrl-C.
+//! The progress line and signal handling of a running hunt.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,8 +11,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::frontend::exit_interrupted;
 
-/// The first Ctrl-C ends a hunt, and what it found is reported all the same; the second one ends the
-/// program, and nothing is known. No signal is missed from here on.
+/// The first Ctrl-C stops the hunt, which still reports its findings. The second exits without a verdict. No signal is
+/// missed once this returns.
 pub(crate) fn stop_on_signal(progress: Arc<Progress>) -> Result<(), Failure> {
     signals::watch(move |count| {
         progress.stop.store(true, Ordering::Relaxed);
@@ -22,7 +22,7 @@ pub(crate) fn stop_on_signal(progress: Arc<Progress>) -> Result<(), Failure> {
     })
 }
 
-/// A target that panics does so in many runs; the first time is enough to see where.
+/// Prints only the first panic, because a target that panics does so in many runs.
 pub(crate) fn show_one_panic() {
     static SHOWN: AtomicBool = AtomicBool::new(false);
     let usual = std::panic::take_hook();
@@ -56,7 +56,7 @@ impl Drop for Spinner {
     }
 }
 
-/// Draws the line until the hunt is over.
+/// Redraws the progress line until `stopped` is set.
 fn show(progress: &Progress, over: &AtomicBool) {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));

@@ -1,4 +1,4 @@
-//! What a hunt found, as a page and for other programs.
+//! The HTML and CI reports of a hunt.
 
 use std::path::Path;
 
@@ -18,18 +18,18 @@ use duress_scenario::Scenario;
 use super::coverage::matrices;
 use crate::frontend::engine;
 
-/// What came of a hunt.
+/// A finished hunt with its scenario.
 pub(super) struct Outcome<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) report: &'a HuntReport,
 }
 
 impl Outcome<'_> {
-    /// Writes the page: each finding with its story and messages, the first one's run, and what was tested.
+    /// Writes the HTML report: each finding's counterexample and messages, the first finding's run, and the coverage.
     pub(super) fn page(&self, directory: &RunDir) {
         let Outcome { scenario, report: HuntReport { stats: hunted, findings: kept, .. } } = self;
         let facts = scenario.target.facts();
-        // The first finding's run is what the timeline shows.
+        // The timeline shows the first finding's run.
         let run = kept.first().and_then(|first| Run::new(&first.shrunk.run.events, false).ok());
         let mut reports: Vec<Report> = kept.iter().map(|one| one.report(run.as_ref())).collect();
         reports.push(self.coverage());
@@ -67,7 +67,7 @@ impl Outcome<'_> {
         format!("{} hunt {} --seed {seed} --seeds {}", program::name(), shell_path(file), self.report.stats.runs)
     }
 
-    /// What was tested, as a table.
+    /// The coverage tables as a report.
     fn coverage(&self) -> Report {
         let never = self.report.coverage.values().filter(|count| **count == 0).count();
         let all = self.report.coverage.len();
@@ -79,7 +79,7 @@ impl Outcome<'_> {
         report
     }
 
-    /// The hunt for other programs: what was found, or that nothing was.
+    /// Describes the hunt for CI reports: one test case per finding, or a single one if there are none.
     pub(super) fn told(&self, asked: Option<&Path>, directory: &RunDir) -> Told {
         let stored = directory.scenario();
         let file = asked.unwrap_or(&stored);

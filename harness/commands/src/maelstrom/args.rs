@@ -43,7 +43,7 @@ pub(super) struct TestArgs {
     /// A file with one node id per line
     #[arg(long, value_name = "FILE")]
     pub(super) nodes_file: Option<PathBuf>,
-    /// How long clients send requests, in seconds
+    /// Duration of the workload, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = positive)]
     pub(super) time_limit: f64,
     /// Requests per second of all clients together; 0 sends none
@@ -76,10 +76,10 @@ pub(super) struct TestArgs {
     /// Number of keys in use at a time, for transactions, kafka and lin-kv
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) key_count: Option<u64>,
-    /// Most micro-operations in a transaction [default: 4]
+    /// Maximum number of micro-operations in a transaction [default: 4]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) max_txn_length: Option<u64>,
-    /// Most writes to one key [default: 16 for transactions and kafka]
+    /// Maximum number of writes to one key [default: 16 for transactions and kafka]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) max_writes_per_key: Option<u64>,
     /// Number of runs; stops at the first that is not valid

@@ -12,7 +12,7 @@ use crate::console;
 use crate::frontend::engine;
 use crate::json;
 
-/// The most steps that the sequence chart of `--trace` shows.
+/// Maximum number of steps in the sequence chart of `--trace`.
 const MAX_CHARTED: usize = 2_000;
 
 pub(super) fn replay(repro: &Repro, source: Source, args: &ReplayArgs) -> Result<ExitCode, Failure> {

@@ -1,4 +1,4 @@
-//! `duress run --world sim`: one simulated run, kept and judged like a real one.
+//! `duress run --world sim`: one simulated run, stored and checked like a real one.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -16,7 +16,6 @@ use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
 use crate::{options, report_files, reports};
 
-/// Carries it out.
 pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.stop_on_violation {
         return Err(Failure::Usage("--stop-on-violation is for real runs: a simulated one is over in no time".into()));
@@ -37,7 +36,7 @@ pub(super) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let simulated = Arc::new(AtomicBool::new(false));
     let (over, unfinished) = (simulated.clone(), directory.clone());
     signals::watch(move |_| {
-        // What follows is short, and ends with a verdict.
+        // After the simulation, ignore signals: the remaining work is short and yields a verdict.
         if !over.load(Ordering::SeqCst) {
             unfinished.withdraw();
             exit_interrupted("the simulated run was interrupted: it has no verdict, and isn't kept".into());

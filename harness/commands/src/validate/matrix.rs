@@ -54,7 +54,7 @@ pub(super) fn matrix(
         }
     }
     let known = cells.iter().filter_map(|cell| cell.came.as_ref().ok());
-    // The question was which are: that some aren't is an answer. Only what isn't known leaves it open.
+    // Unsafe cells are a valid answer for a matrix. Only an unknown cell makes it inconclusive.
     let came = if known.clone().any(|(trial, _)| trial.came() == Came::Unknown) { Came::Unknown } else { Came::Safe };
     let listed = |cell: &Cell| Listed {
         name: named(&axes, cell),
@@ -94,7 +94,7 @@ fn named(axes: &[Axis], cell: &Cell) -> String {
     axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
 }
 
-/// Only what is broken, with its story.
+/// A trial's findings with their counterexamples.
 fn broken(trial: &Trial) -> String {
     let mut text = String::new();
     for one in &trial.kept {
@@ -137,7 +137,7 @@ fn table(axes: &[Axis], cells: &[Cell]) -> String {
     builder.build().with(Style::sharp()).to_string()
 }
 
-/// A map: the last option from left to right, the others from top to bottom.
+/// Draws the matrix as a grid, with the last axis as columns and the others as rows.
 fn svg(axes: &[Axis], cells: &[Cell]) -> String {
     const WIDE: usize = 120;
     const HIGH: usize = 34;

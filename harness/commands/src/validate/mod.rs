@@ -51,19 +51,19 @@ is 0 whatever they find: they were asked which settings are safe.";
 pub(crate) struct ValidateArgs {
     #[command(flatten)]
     pub(crate) asked: ScenarioArgs,
-    /// How long to look for something that breaks, for each workload [default: 10s; in a matrix 2s]
+    /// Search time per workload [default: 10s; in a matrix 2s]
     #[arg(long, value_name = "DURATION")]
     time: Option<String>,
-    /// Try every setting of these options of the target: read_quorum=1..3,failover=timeout|vote
+    /// Test every combination of these target options: read_quorum=1..3,failover=timeout|vote
     #[arg(long, value_name = "OPTION=VALUES", value_delimiter = ',')]
     matrix: Option<Vec<String>>,
-    /// Find the value of a key at which it stops being safe, or begins to be: KEY=FROM..TO
+    /// Find the value of a key at which the configuration changes between safe and unsafe: KEY=FROM..TO
     #[arg(long, value_name = "KEY=FROM..TO", conflicts_with = "matrix")]
     minimize: Option<String>,
     /// Measure a service level, too: 'availability >= 99.9%', 'p99 < 300ms', 'recovery < 5s'; may be repeated
     #[arg(long, value_name = "LEVEL", value_parser = service_levels::level, conflicts_with_all = ["matrix", "minimize"])]
     promise: Vec<Level>,
-    /// How available a service is without which this one can't work; may be repeated
+    /// Availability of a service that the target depends on; may be repeated
     #[arg(long, value_name = "SHARE", value_parser = service_levels::share, requires = "promise")]
     needs: Vec<f64>,
     #[command(flatten)]
@@ -80,7 +80,7 @@ impl ValidateArgs {
     }
 }
 
-/// In a matrix each cell has this long unless it is said, and alone each workload.
+/// The default hunt time per matrix cell or boundary step, and per workload otherwise.
 const TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
 pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
@@ -146,7 +146,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     )
 }
 
-/// The scenario with its workload; without a choice of the user's also with locks, if its target has any.
+/// The scenario, plus a variant with the lock workload if the user chose no workload and the target supports locks.
 fn workloads(args: &ValidateArgs, scenario: &Scenario) -> Vec<Scenario> {
     let mut all = vec![scenario.clone()];
     if args.asked.scenario.is_none() && args.asked.workload.is_none() && scenario.workload.kind() != "lock" {

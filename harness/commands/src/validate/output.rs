@@ -18,8 +18,8 @@ use crate::frontend::engine;
 use crate::json;
 use crate::{console, reports};
 
-/// The end of every kind of validation: the page, the last words, and the files that were asked for.
-#[expect(clippy::too_many_arguments, reason = "each is another thing to say")]
+/// Finishes any kind of validation: writes the HTML report, prints the summary, and publishes the CI reports.
+#[expect(clippy::too_many_arguments, reason = "each argument is a separate part of the output")]
 pub(super) fn finish(
     args: &ValidateArgs,
     scenario: &Scenario,
